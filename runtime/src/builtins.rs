@@ -42,7 +42,8 @@ static BUILTINS: [Builtin; EMBEDDED.len()] = {
 fn decompressed(name: &str) -> &'static [u8] {
     static COMPONENTS: [OnceLock<Vec<u8>>; EMBEDDED.len()] = [const { OnceLock::new() }; _];
     let index = EMBEDDED.iter().position(|embedded| embedded.0 == name).expect("a built-in name");
-    let ((_, dictionary, ..), (_, frame, _, size)) = (EMBEDDED[0], EMBEDDED[index]);
+    let (_, dictionary, ..) = EMBEDDED[0];
+    let (_, frame, _, size) = EMBEDDED[index];
     if index == 0 {
         return dictionary;
     }
@@ -72,7 +73,7 @@ mod tests {
         let modules = Path::new(env!("CARGO_MANIFEST_DIR")).join("../modules");
         let kinds =
             ["types", "providers"].map(|kind| Names::of_directories(&modules.join(kind)).unwrap());
-        let mut directories = Vec::from_iter(kinds.iter().flat_map(Names::iter));
+        let mut directories: Vec<_> = kinds.iter().flat_map(Names::iter).collect();
         directories.sort_unstable();
         let mut listed: Vec<&str> = ALL.0.iter().map(|builtin| builtin.name).collect();
         listed.sort_unstable();

@@ -438,9 +438,10 @@ fn on_one_and_all_processors(site: &str) -> [Result<Vec<u8>, String>; 2] {
     let compile = || {
         let output =
             node.command(&["compile", "site.hcl", "-o", "site.wasm.tar"]).output().unwrap();
-        match output.status.success() {
-            true => Ok(std::fs::read(node.path("site.wasm.tar")).unwrap()),
-            false => Err(String::from_utf8(output.stderr).unwrap()),
+        if output.status.success() {
+            Ok(std::fs::read(node.path("site.wasm.tar")).unwrap())
+        } else {
+            Err(String::from_utf8(output.stderr).unwrap())
         }
     };
     let on_one = || {

@@ -63,9 +63,12 @@ fn read(attacks: &str, named: &BTreeMap<&str, Attacks>) -> Attacks {
     let one = |text: &str| {
         text.split_once('=').map(|(act, word)| (act.to_owned(), word.replace('_', " ")))
     };
-    let read = |text: &str| match text.starts_with('@') {
-        true => named[text].clone(),
-        false => vec![one(text).unwrap_or_else(|| panic!("`{text}` is not a valid attack"))],
+    let read = |text: &str| {
+        if text.starts_with('@') {
+            named[text].clone()
+        } else {
+            vec![one(text).unwrap_or_else(|| panic!("`{text}` is not a valid attack"))]
+        }
     };
     attacks.split(' ').flat_map(read).collect()
 }

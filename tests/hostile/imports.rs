@@ -109,9 +109,10 @@ fn every_module_import_has_attacks() {
     assert_eq!(unknown, [""; 0], "imports.txt has functions that the WIT does not have");
     for (function, tried) in &table {
         let shape = imports[function];
-        let callers = match function.starts_with("parameters#") {
-            true => &WITH_DECLARATION[..],
-            false => &["orders#relationships"],
+        let callers = if function.starts_with("parameters#") {
+            &WITH_DECLARATION[..]
+        } else {
+            &["orders#relationships"]
         };
         let kinds: BTreeSet<&str> =
             tried.values().flatten().map(|attack| attack.kind.as_str()).collect();

@@ -70,7 +70,8 @@ fn lint_guests() -> Result<(), Failure> {
     let builtin = Names::read(&workspace().join("modules/builtin.list"));
     let tests = Names::of_directories(&workspace().join("tests/guests"));
     let explained = |error: component_build::NamesError| explain(&error, None);
-    let (builtin, tests) = (builtin.map_err(explained)?, tests.map_err(explained)?);
+    let builtin = builtin.map_err(explained)?;
+    let tests = tests.map_err(explained)?;
     command.extend(builtin.iter().chain(tests.iter()).flat_map(|name| ["-p", name]));
     command.extend(["--", "-D", "warnings"]);
     run_command(&command)

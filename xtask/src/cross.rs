@@ -68,8 +68,8 @@ fn compare_bundles(directory: &Path) -> Result<(), Failure> {
     )?;
     let linux = built_directory()?.with_file_name("debug/runtime");
     let windows = built_directory()?.with_file_name(WINDOWS).join("debug/runtime.exe");
-    let (source, library) =
-        (directory.join("prng.c"), windows.with_file_name("bcryptprimitives.dll"));
+    let source = directory.join("prng.c");
+    let library = windows.with_file_name("bcryptprimitives.dll");
     write(&source, PRNG)?;
     run(&[
         "x86_64-w64-mingw32-gcc",

@@ -78,7 +78,8 @@ const STEPS: &[(&str, &[DemoCommand])] = &[
 /// Runs the steps in a new directory, with `program` or with a small program that builds quickly.
 pub(crate) fn run(program: Option<&str>) -> Result<(), Failure> {
     setup::wasm()?;
-    let (built, [builtin, stranger]) = (built_directory()?, MODULES);
+    let built = built_directory()?;
+    let [builtin, stranger] = MODULES;
     // Both packages are selected in each case, so that their dependencies get the same features.
     let build = ["cargo", "build", "--locked", "--package=runtime", "--package=component-build"];
     if program.is_some() {

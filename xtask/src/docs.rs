@@ -55,7 +55,8 @@ pub(crate) fn check_comments() -> Result<(), Failure> {
 
 /// Returns the README, and each file that its links reach. A copy of these files has no dead link.
 pub(crate) fn linked_files() -> Result<Vec<String>, Failure> {
-    let (mut files, mut next) = (vec!["README.md".to_owned()], 0);
+    let mut files = vec!["README.md".to_owned()];
+    let mut next = 0;
     while let Some(page) = files.get(next).cloned() {
         next += 1;
         if page.ends_with(".md") {

@@ -29,7 +29,7 @@ const WASMTIME_DEPENDENTS: [&str; 13] = [
 fn dependencies(selection: &str, edges: &str) -> BTreeSet<String> {
     let command =
         ["cargo", "tree", "--locked", "--prefix=none", "--format={p} {f}", "--edges", edges];
-    let command = Vec::from_iter(command.into_iter().chain(selection.split_whitespace()));
+    let command: Vec<_> = command.into_iter().chain(selection.split_whitespace()).collect();
     let tree = output(&command).expect("`cargo tree` succeeds");
     let lines = tree.lines().filter(|line| !line.is_empty());
     lines.map(|line| line.trim_end_matches("(*)").trim_end().to_owned()).collect()
@@ -63,7 +63,7 @@ fn dependencies_have_one_set_of_features() {
 #[test]
 fn guests_have_features_of_builtin_modules() {
     let of_components = |names: Names| {
-        let packages = String::from_iter(names.iter().map(|name| format!(" --package={name}")));
+        let packages: String = names.iter().map(|name| format!(" --package={name}")).collect();
         let selection = format!("--target={}{packages}", Target::Bare.triple());
         let mut tree = dependencies(&selection, "normal,build");
         tree.retain(|line| !line.contains("/tests/guests/"));

@@ -182,7 +182,8 @@ fn fuzz_all(
     targets: &[&str],
     fuzz_target: impl Fn(&str) -> Result<(), Failure> + Sync,
 ) -> Result<(), Failure> {
-    let (waiting, failed) = (Mutex::new(targets.iter()), Mutex::new(Vec::new()));
+    let waiting = Mutex::new(targets.iter());
+    let failed = Mutex::new(Vec::new());
     let next = || waiting.lock().ok().and_then(|mut waiting| waiting.next().copied());
     let work = || {
         while let Some(target) = next() {

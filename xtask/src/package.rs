@@ -70,7 +70,8 @@ fn targets(names: &[&str]) -> Result<Vec<Target>, Failure> {
 
 /// Writes the program and its Debian package for each of these processors to `target/package`.
 pub(crate) fn build(names: &[&str]) -> Result<(), Failure> {
-    let (targets, directory) = (targets(names)?, package_directory()?);
+    let targets = targets(names)?;
+    let directory = package_directory()?;
     recreate(&directory)?;
     for target in targets {
         let tree = installed_tree(&directory, &program(target)?, target)?;
@@ -83,7 +84,8 @@ pub(crate) fn build(names: &[&str]) -> Result<(), Failure> {
 /// package.
 pub(crate) fn release(names: &[&str]) -> Result<PathBuf, Failure> {
     let targets = targets(names)?;
-    let (directory, mut package) = (package_directory()?, PathBuf::new());
+    let directory = package_directory()?;
+    let mut package = PathBuf::new();
     recreate(&directory)?;
     install(&[FOR_PACKAGES, FOR_RELEASES])?;
     let licenses = list_dependencies(&directory)?;
@@ -230,7 +232,8 @@ const SUMMARY: &str = "manages machines declaratively, with sandboxed resource t
 
 /// Builds `runtime-VERSION-1.PROCESSOR.rpm` beside the tree.
 fn rpm_package(tree: &Path, Target { processor, .. }: Target) -> Result<(), Failure> {
-    let (version, work) = (env!("CARGO_PKG_VERSION"), tree.with_file_name("rpm"));
+    let version = env!("CARGO_PKG_VERSION");
+    let work = tree.with_file_name("rpm");
     let completions = COMPLETIONS.map(|(_, path)| format!("/{path}\n")).concat();
     // The usual scripts would strip the attached code off the program.
     let specification = format!(
@@ -262,7 +265,8 @@ fn rpm_package(tree: &Path, Target { processor, .. }: Target) -> Result<(), Fail
 /// Turns the tree into `runtime_VERSION_ARCHITECTURE.deb`, and returns its path. `compression` has
 /// options of `dpkg-deb`.
 fn debian_package(tree: &Path, target: Target, compression: &[&str]) -> Result<PathBuf, Failure> {
-    let (version, architecture) = (env!("CARGO_PKG_VERSION"), target.debian_name);
+    let version = env!("CARGO_PKG_VERSION");
+    let architecture = target.debian_name;
     let program = tree.join("usr/bin/runtime");
     let size = fs::metadata(&program).map_err(failed(&program))?.len().div_ceil(1024);
     let control = format!(

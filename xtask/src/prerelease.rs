@@ -60,11 +60,12 @@ pub(crate) fn run(names: &[&str]) -> Result<(), Failure> {
 
 /// Runs each step, also after a failure: all parts take hours, so one run must show all failures.
 fn run_parts(parts: &[Part]) -> Result<(), Failure> {
-    let (mut summary, mut failures) = (String::new(), Vec::new());
+    let mut summary = String::new();
+    let mut failures = Vec::new();
     for (name, steps) in parts {
         eprintln!("\nxtask: part `{name}`");
         let start = Instant::now();
-        let errors = Vec::from_iter(steps.iter().filter_map(|step| step().err()));
+        let errors: Vec<_> = steps.iter().filter_map(|step| step().err()).collect();
         summary += &summary_line(name, errors.is_empty(), start.elapsed());
         failures.extend(errors.iter().map(|error| format!("part `{name}`: {error}")));
     }

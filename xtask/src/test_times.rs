@@ -46,7 +46,7 @@ pub(crate) fn by_file(tests: &[TestTime]) -> String {
         files.entry(test.file()).or_default().push(test);
     }
     let sum = |tests: &[&TestTime]| tests.iter().map(|test| test.seconds).sum::<f64>();
-    let mut files = Vec::from_iter(files);
+    let mut files: Vec<_> = files.into_iter().collect();
     files.sort_by(|(_, left), (_, right)| sum(right).total_cmp(&sum(left)));
     let mut list = String::new();
     for (file, mut tests) in files {
@@ -83,6 +83,6 @@ mod tests {
             "    0.1 s  fuzz::watch",
             "\t    0.1 s  alone",
         ];
-        assert_eq!(Vec::from_iter(by_file(&parse(junit)).lines()), expected);
+        assert_eq!(by_file(&parse(junit)).lines().collect::<Vec<_>>(), expected);
     }
 }

@@ -293,7 +293,8 @@ fn install_from_conda(name: &str, version: &str) -> Result<(), Failure> {
     let prefix = tools_directory()?;
     // This makes an environment of a directory that may have other programs already.
     crate::files::make_directory(&prefix.join("conda-meta"))?;
-    let (prefix, package) = (format!("--prefix={}", prefix.display()), format!("{name}={version}"));
+    let prefix = format!("--prefix={}", prefix.display());
+    let package = format!("{name}={version}");
     run(&[
         "micromamba",
         "install",

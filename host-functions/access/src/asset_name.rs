@@ -43,9 +43,10 @@ impl FromStr for AssetName {
             return Ok(Self::Plain(text.parse()?));
         };
         let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.:/#".contains(&byte);
-        match !slot.is_empty() && slot.len() <= MAX_SLOT_BYTES && slot.bytes().all(plain) {
-            true => Ok(Self::Secret(slot.to_owned())),
-            false => Err(AssetNameError::Slot),
+        if !slot.is_empty() && slot.len() <= MAX_SLOT_BYTES && slot.bytes().all(plain) {
+            Ok(Self::Secret(slot.to_owned()))
+        } else {
+            Err(AssetNameError::Slot)
         }
     }
 }

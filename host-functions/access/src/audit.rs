@@ -77,7 +77,8 @@ impl AuditTrail {
         subject: &str,
         verdict: AccessVerdict,
     ) {
-        let (resource, module) = (&permissions.resource, &permissions.module.name);
+        let resource = &permissions.resource;
+        let module = &permissions.module.name;
         // The format JSON lists the entered spans, not the parent of an event.
         let _entered = span.enter();
         match &verdict {

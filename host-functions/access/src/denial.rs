@@ -222,7 +222,8 @@ impl Denial {
         } else {
             None
         };
-        let (call, subject) = (request.function.to_owned(), request.subject.clone());
+        let call = request.function.to_owned();
+        let subject = request.subject.clone();
         Self { call, subject, changes: request.operation.changes(), rule, suggested_rule }
     }
 }

@@ -201,7 +201,8 @@ fn parse_part(part: &str) -> Result<PatternSegment, PatternError> {
 /// Returns true if `name` matches `glob`, where [`WILDCARD`] matches any sequence of bytes. The
 /// worst case takes time proportional to the product of their lengths.
 fn glob_matches(glob: &[u8], name: &[u8]) -> bool {
-    let (mut at, mut from) = (0, 0);
+    let mut at = 0;
+    let mut from = 0;
     let mut star: Option<(usize, usize)> = None;
     while from < name.len() {
         if glob.get(at) == Some(&WILDCARD) {

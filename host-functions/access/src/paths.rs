@@ -66,7 +66,8 @@ pub(super) fn check(
     operation: PathOperation,
     resolved: Option<&[u8]>,
 ) -> Result<(), DenialRule> {
-    let (access, beneath) = (operation.access(), operation.covers_beneath());
+    let access = operation.access();
+    let beneath = operation.covers_beneath();
     check_effects(context, path, operation)?;
     check_requested(context, access, path, beneath)?;
     let other = resolved.filter(|resolved| *resolved != path);
@@ -217,7 +218,8 @@ fn is_covered<'p>(
     path: &[u8],
     beneath: bool,
 ) -> bool {
-    let (mut itself, mut below) = (false, !beneath);
+    let mut itself = false;
+    let mut below = !beneath;
     for pattern in patterns {
         itself |= pattern.matches(path);
         below |= pattern.covers_beneath(path);

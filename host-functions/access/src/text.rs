@@ -50,8 +50,13 @@ pub fn truncate(text: impl AsRef<str>, limit: usize) -> String {
 
 /// Replaces `word` where it is no part of a longer one.
 pub fn replace_word(text: &str, word: &str, replacement: &str) -> String {
-    let (mut result, mut rest) = (String::new(), text);
-    while let Some((before, after)) = rest.split_once(word).filter(|_| !word.is_empty()) {
+    if word.is_empty() {
+        return text.to_owned();
+    }
+
+    let mut result = String::new();
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once(word) {
         let is_whole =
             !before.ends_with(char::is_alphanumeric) && !after.starts_with(char::is_alphanumeric);
         result.extend([before, if is_whole { replacement } else { word }]);

@@ -223,7 +223,8 @@ mod tests {
 
     #[test]
     fn mask_finds_printed_value_of_earlier_run_after_cut_and_escape() {
-        let (earlier, later) = (KnownSecrets::default(), KnownSecrets::default());
+        let earlier = KnownSecrets::default();
+        let later = KnownSecrets::default();
         earlier.add(
             ["user=ada\n\tpassword=tr0ub4dor\n", "short"].map(|value| value.to_owned().into()),
         );

@@ -110,7 +110,8 @@ pub fn log_used_requests(context: &AuthorizationContext<'_>, request: &AccessReq
     if settings().is_some_and(|settings| settings.logs_requests) {
         for number in 0..all.len() {
             // Two requests for one program differ only in their arguments, which are not among these.
-            let others = Vec::from_iter(all.iter().filter(|other| **other != all[number]).cloned());
+            let others: Vec<_> =
+                all.iter().filter(|other| **other != all[number]).cloned().collect();
             // The host checks these against the policy only, so they always count as used.
             let is_for_row = match &all[number] {
                 CapabilityRequest::Secret(_) | CapabilityRequest::FileRight => true,

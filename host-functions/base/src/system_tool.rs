@@ -97,7 +97,8 @@ impl StartedTool {
         ];
         pipes.iter().flatten().try_for_each(set_nonblocking)?;
         // No pipe holds more than this, so one read after the exit gets the rest.
-        let (mut outputs, mut buffer) = ([Vec::new(), Vec::new()], vec![0; 1 << 20]);
+        let mut outputs = [Vec::new(), Vec::new()];
+        let mut buffer = vec![0; 1 << 20];
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero()
@@ -106,8 +107,8 @@ impl StartedTool {
                 return Err(io::ErrorKind::TimedOut.into());
             }
             let watched = [process.as_fd()].into_iter().chain(pipes.into_iter().flatten());
-            let mut polled =
-                Vec::from_iter(watched.map(|end| PollFd::from_borrowed_fd(end, PollFlags::IN)));
+            let mut polled: Vec<_> =
+                watched.map(|end| PollFd::from_borrowed_fd(end, PollFlags::IN)).collect();
             match poll(&mut polled, left.min(POLL_INTERVAL).try_into().ok().as_ref()) {
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(errno) => return Err(errno.into()),
@@ -144,7 +145,8 @@ impl StartedTool {
 }
 
 fn read_end(mut file: File) -> io::Result<Vec<u8>> {
-    let (limit, mut bytes) = (MAX_OUTPUT_BYTES as u64, Vec::new());
+    let limit = MAX_OUTPUT_BYTES as u64;
+    let mut bytes = Vec::new();
     file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(limit)))?;
     file.take(limit).read_to_end(&mut bytes).map(|_| bytes)
 }

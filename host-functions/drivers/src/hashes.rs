@@ -134,7 +134,8 @@ type Hashed = Option<Result<Vec<u8>, CostTooHigh>>;
 /// RFC 5802 and RFC 7677, in the format of PostgreSQL.
 fn scram(password: &[u8], model: &str) -> Hashed {
     let (rounds, salt_text) = model.split('$').nth(1)?.split_once(':')?;
-    let (rounds, salt) = (rounds.parse::<u32>().ok()?, STANDARD.decode(salt_text).ok()?);
+    let rounds = rounds.parse::<u32>().ok()?;
+    let salt = STANDARD.decode(salt_text).ok()?;
     if rounds > MAX_ROUNDS {
         return Some(Err(CostTooHigh));
     }
@@ -161,7 +162,8 @@ fn caching_sha2(password: &[u8], model: &[u8]) -> Hashed {
 }
 
 fn bcrypt(password: &[u8], model: &str) -> Hashed {
-    let (settings, cost) = (model.get(..29)?, model.get(4..6)?.parse::<u32>().ok()?);
+    let settings = model.get(..29)?;
+    let cost = model.get(4..6)?.parse::<u32>().ok()?;
     if cost > MAX_BCRYPT_COST {
         return Some(Err(CostTooHigh));
     }
@@ -192,7 +194,9 @@ fn argon2(password: &[u8], model: &str) -> Hashed {
     let cost = |name: &str| {
         costs.split(',').find_map(|field| field.strip_prefix(name)?.parse::<u32>().ok())
     };
-    let (memory, passes, lanes) = (cost("m=")?, cost("t=")?, cost("p=")?);
+    let memory = cost("m=")?;
+    let passes = cost("t=")?;
+    let lanes = cost("p=")?;
     if memory > MAX_ARGON2_COST.0 || passes > MAX_ARGON2_COST.1 || lanes > 64 {
         return Some(Err(CostTooHigh));
     }

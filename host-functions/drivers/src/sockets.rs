@@ -38,7 +38,7 @@ fn in_state(file: &str, state: &str) -> io::Result<Vec<([SocketAddr; 2], String)
         }
         text => text?,
     };
-    let socket = |line: &str| match Vec::from_iter(line.split_whitespace())[..] {
+    let socket = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
         [_, local, remote, found, _, _, _, _, _, inode, ..] if found == state => {
             Some(([parse_address(local)?, parse_address(remote)?], inode.to_owned()))
         }

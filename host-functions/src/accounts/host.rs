@@ -81,7 +81,8 @@ impl accounts::Host for HostContext {
         let hash = user.password.as_ref().map(|secret| self.password_hash(secret)).transpose()?;
         self.record_user(&name)?;
         self.with_change_mark(|context| {
-            let (node, deadline) = (context.node(), context.deadline());
+            let node = context.node();
+            let deadline = context.deadline();
             node.accounts().create_user(node.root(), &name, &user, hash.as_ref(), deadline)
         })?;
         let home = if user.make_home { user.home.as_ref() } else { None };
@@ -117,7 +118,8 @@ impl accounts::Host for HostContext {
         let hash = change.password.as_ref().map(|secret| self.password_hash(secret)).transpose()?;
         self.record_user(&name)?;
         self.with_change_mark(|context| {
-            let (node, deadline) = (context.node(), context.deadline());
+            let node = context.node();
+            let deadline = context.deadline();
             node.accounts().change_user(node.root(), &name, &change, hash.as_ref(), deadline)
         })
     }
@@ -133,7 +135,8 @@ impl accounts::Host for HostContext {
         }
         self.record_user(&name)?;
         self.with_change_mark(|context| {
-            let (node, deadline) = (context.node(), context.deadline());
+            let node = context.node();
+            let deadline = context.deadline();
             node.accounts().delete_user(node.root(), &name, deadline)
         })
     }
@@ -152,7 +155,8 @@ impl accounts::Host for HostContext {
         self.refuse_superuser(&request, group.id)?;
         self.record_group(&name, &group.members)?;
         self.with_change_mark(|context| {
-            let (node, deadline) = (context.node(), context.deadline());
+            let node = context.node();
+            let deadline = context.deadline();
             node.accounts().create_group(node.root(), &name, &group, deadline)
         })
     }
@@ -174,7 +178,8 @@ impl accounts::Host for HostContext {
         }
         self.record_group(&name, change.members.as_deref().unwrap_or_default())?;
         self.with_change_mark(|context| {
-            let (node, deadline) = (context.node(), context.deadline());
+            let node = context.node();
+            let deadline = context.deadline();
             node.accounts().change_group(node.root(), &name, &change, deadline)
         })
     }
@@ -186,7 +191,8 @@ impl accounts::Host for HostContext {
         self.refuse_superusers_account(&request, AccountKind::Group, &name)?;
         self.record_group(&name, &[])?;
         self.with_change_mark(|context| {
-            let (node, deadline) = (context.node(), context.deadline());
+            let node = context.node();
+            let deadline = context.deadline();
             node.accounts().delete_group(node.root(), &name, deadline)
         })
     }

@@ -41,8 +41,9 @@ impl wit::Host for HostContext {
 
     fn read(&mut self, name: String) -> Result<wit::Access, HostCallError> {
         let user = self.authorized_user(&name, requests::read_access)?;
-        let (mut key_files, mut jobs, mut processes) =
-            (Vec::new(), Vec::new(), PersonProcesses::default());
+        let mut key_files = Vec::new();
+        let mut jobs = Vec::new();
+        let mut processes = PersonProcesses::default();
         if let Some(user) = &user {
             key_files = self.own_key_files(&name, user)?;
             jobs = [self.active_crontabs(&name), self.active_at_jobs(user)].concat();
@@ -166,7 +167,8 @@ impl HostContext {
         let range = |line: &str| {
             let (owner, numbers) = line.split_once(':')?;
             let (start, count) = numbers.split_once(':')?;
-            let (start, count) = (start.parse::<u32>().ok()?, count.parse().ok()?);
+            let start = start.parse::<u32>().ok()?;
+            let count = count.parse().ok()?;
             (owner == name || owner == user.id.to_string())
                 .then(|| start..start.saturating_add(count))
         };
@@ -210,7 +212,7 @@ impl HostContext {
             Some((link, state)) => (state.owner == user.id).then_some((link, state)),
             None => self.object_at(path.as_bytes()),
         };
-        let mut files = Vec::from_iter(paths.iter().filter_map(key_file));
+        let mut files: Vec<_> = paths.iter().filter_map(key_file).collect();
         files.dedup_by(|left, right| left.0 == right.0);
         Ok(files)
     }

@@ -45,12 +45,13 @@ pub(crate) fn password_matches(name: &str, secret: &AssetName) -> AccessRequest 
 }
 
 pub(crate) fn create_user(name: &str, user: &NewUser) -> AccessRequest {
-    let join = |group: &str| match group == name {
-        // Policy must grant the user's own group, but the effects need not name it.
-        true => {
+    let join = |group: &str| {
+        if group == name {
+            // Policy must grant the user's own group, but the effects need not name it.
             Permission::ImpliedObject { domain: Domain::Group, verb: JOIN, name: group.to_owned() }
+        } else {
+            join_permission(group)
         }
-        false => join_permission(group),
     };
     change("accounts.create-user", Domain::User, "create", name)
         .needs_all(user.joined_groups().map(join))

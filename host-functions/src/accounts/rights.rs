@@ -363,7 +363,8 @@ mod tests {
 
     #[test]
     fn edit_of_file_revokes_only_what_somebody_loses() {
-        let (keys, sudo) = ("/root/.ssh/authorized_keys", "/etc/sudoers.d/a");
+        let keys = "/root/.ssh/authorized_keys";
+        let sudo = "/etc/sudoers.d/a";
         let ada = "ssh-ed25519 AAAAa ada";
         for (path, earlier, later, revokes) in [
             (keys, ada, "ssh-ed25519 AAAAb ada", true),

@@ -134,7 +134,8 @@ impl HostContext {
     ) -> Result<(), HostCallError> {
         self.edit_files(&GROUP_FILES, |_, lines| {
             for line in lines.iter_mut().filter(|line| line.len() > MEMBERS_FIELD) {
-                let (mut members, belongs) = (members(line), groups.contains(&field(line, 0)));
+                let mut members = members(line);
+                let belongs = groups.contains(&field(line, 0));
                 if members.iter().any(|member| member == user) != belongs {
                     members.retain(|member| member != user);
                     members.extend(belongs.then(|| user.to_owned()));
@@ -173,8 +174,9 @@ impl HostContext {
                 }
                 // The tools also change the files in a home, and the users whose primary group it
                 // is.
-                let (root, accounts, id) =
-                    (self.node().root(), self.node().accounts(), id.parse().ok());
+                let root = self.node().root();
+                let accounts = self.node().accounts();
+                let id = id.parse().ok();
                 match present.map(|_| kind) {
                     Some(AccountKind::User) => accounts.change_user(
                         root,
@@ -197,12 +199,11 @@ impl HostContext {
         let primary_group = |line: Option<&EntryFields>| {
             if kind == AccountKind::User { line.map(|line| field(line, GROUP_FIELD)) } else { None }
         };
-        let (group, present) = (
-            primary_group(earlier(main).first()),
-            primary_group(all.iter().find(|line| field(line, 0) == name)),
-        );
+        let group = primary_group(earlier(main).first());
+        let present = primary_group(all.iter().find(|line| field(line, 0) == name));
         if group.is_some() && present.is_some() && group != present {
-            let (node, change) = (self.node(), UserChange { group, ..UserChange::default() });
+            let node = self.node();
+            let change = UserChange { group, ..UserChange::default() };
             node.accounts().change_user(node.root(), name, &change, None, self.deadline())?;
         }
         self.edit_files(files_of(kind), |path, lines| {

@@ -135,7 +135,8 @@ impl Node {
     /// Returns the real paths of the files with the SSH keys of root, of this run's login, and of each user with a rule of sudo.
     pub(crate) fn key_files_of_administrators(&self) -> BTreeSet<Vec<u8>> {
         let included = self.included_sudo_files();
-        let (places, users) = (self.key_places(), self.local_users().unwrap_or_default());
+        let places = self.key_places();
+        let users = self.local_users().unwrap_or_default();
         users
             .iter()
             .filter(|(name, id, _)| {
@@ -148,7 +149,8 @@ impl Node {
 
     /// Returns each local account that accepts one of the `keys`, which are Base64 data, with the line that has the key.
     pub fn accounts_with_keys(&self, keys: &BTreeSet<String>) -> Vec<(String, AccessLine)> {
-        let (places, mut found) = (self.key_places(), Vec::new());
+        let places = self.key_places();
+        let mut found = Vec::new();
         for (name, id, home) in self.local_users().unwrap_or_default() {
             // sshd reads a file of any size.
             let is_too_large = |path: &String| {
@@ -213,7 +215,7 @@ impl Node {
             None => subject == name || subject == "ALL",
         };
         let files = included.iter().map(Vec::as_slice).chain([b"/etc/sudoers".as_slice()]);
-        let mut rules = Vec::from_iter(files.flat_map(|path| self.access_lines(path)));
+        let mut rules: Vec<_> = files.flat_map(|path| self.access_lines(path)).collect();
         rules.retain(|rule| {
             rule.text.split_whitespace().take(1).flat_map(|word| word.split(',')).any(is_user)
         });

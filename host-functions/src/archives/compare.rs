@@ -48,8 +48,8 @@ impl HostContext {
         }
         // A directory of the archive that was there before, with another owner.
         let mut foreign = None;
-        let (mut same, mut buffers) =
-            (SameFiles::new(), [vec![0; CHUNK_BYTES], vec![0; CHUNK_BYTES]]);
+        let mut same = SameFiles::new();
+        let mut buffers = [vec![0; CHUNK_BYTES], vec![0; CHUNK_BYTES]];
         self.read_archive(archive, &mut |entry| {
             let added = listing.add(&entry.name, &entry.kind, entry.mode)?;
             if let (Some((name, ListedMember::File { .. })), Some(directory)) = (added, &directory)
@@ -135,13 +135,14 @@ impl HostContext {
         let mut members = members.iter().map(|name| parse(name)).collect::<Result<Vec<_>, _>>()?;
         members.sort_unstable();
         let (_, directory) = self.open_archive_directory(request, path)?;
-        let (mut missing, mut fingerprint) = (Vec::new(), MembersFingerprint::default());
+        let mut missing = Vec::new();
+        let mut fingerprint = MembersFingerprint::default();
         for (name, is_directory) in members {
             self.check_deadline()?;
             let stat =
                 directory.as_ref().map(|directory| directory.stat(name)).transpose()?.flatten();
-            let (full, is_managed_elsewhere) =
-                (wit_name(name, is_directory), self.is_managed_by_other_resource(path, name));
+            let full = wit_name(name, is_directory);
+            let is_managed_elsewhere = self.is_managed_by_other_resource(path, name);
             fingerprint.add(&full, stat.as_ref(), is_managed_elsewhere);
             if is_managed_elsewhere
                 || self.is_in_other_tree(path, name)
@@ -230,7 +231,8 @@ fn reject_kind_mismatch(
     recorded: &BTreeSet<(&str, bool)>,
 ) -> Result<(), HostCallError> {
     let found = FileKind::of(stat)?;
-    let (is_directory, wants_directory) = (found == FileKind::Directory, member.is_directory());
+    let is_directory = found == FileKind::Directory;
+    let wants_directory = member.is_directory();
     if is_directory == wants_directory || recorded.contains(&(name, is_directory)) {
         return Ok(());
     }
@@ -251,8 +253,8 @@ fn member_differs(
     same: &SameFiles,
     is_own: bool,
 ) -> Result<bool, HostCallError> {
-    let (mode, owners) =
-        (stat.st_mode & 0o7777, [(compared.owner, stat.st_uid), (compared.group, stat.st_gid)]);
+    let mode = stat.st_mode & 0o7777;
+    let owners = [(compared.owner, stat.st_uid), (compared.group, stat.st_gid)];
     let has_owners =
         owners.iter().all(|(desired, found)| desired.is_none_or(|desired| desired == *found));
     Ok(match member {

@@ -117,7 +117,8 @@ impl OpenDirectory {
         root: &Root,
         is_own: impl Fn(&str) -> bool,
     ) -> Result<BTreeMap<String, String>, HostCallError> {
-        let (mut links, failed) = (BTreeMap::new(), |errno| self.failed("listing", "", errno));
+        let mut links = BTreeMap::new();
+        let failed = |errno| self.failed("listing", "", errno);
         if !is_trusted_directory(root, &rustix::fs::fstat(&self.fd).map_err(failed)?) {
             return Ok(links);
         }

@@ -14,7 +14,8 @@ impl archives::Host for HostContext {
         archive: archives::Archive,
         recorded: Vec<String>,
     ) -> Result<archives::Comparison, HostCallError> {
-        let (path, archive) = (NodePath::parse(directory)?, Archive::try_from(archive)?);
+        let path = NodePath::parse(directory)?;
+        let archive = Archive::try_from(archive)?;
         let request = requests::compare(&path, &archive);
         self.authorize(&request)?;
         self.compare_archive(&request, &path, &archive, &recorded)
@@ -38,7 +39,8 @@ impl archives::Host for HostContext {
         members: Vec<String>,
         obsolete: Vec<String>,
     ) -> Result<(), HostCallError> {
-        let (path, archive) = (NodePath::parse(directory)?, Archive::try_from(archive)?);
+        let path = NodePath::parse(directory)?;
+        let archive = Archive::try_from(archive)?;
         let request = requests::unpack(&path, &archive);
         self.authorize(&request)?;
         self.refuse_protected_members(&request, &path, obsolete.iter())?;

@@ -211,8 +211,8 @@ impl HostContext {
     ) -> Result<StagedArchive, HostCallError> {
         let top = is_new.then(|| wit_name("", true));
         staging.record_created(top.as_slice())?;
-        let (mut listing, mut files) =
-            (Listing::new(archive.strip, &archive.include), BTreeMap::new());
+        let mut listing = Listing::new(archive.strip, &archive.include);
+        let mut files = BTreeMap::new();
         listing.follow(directory.links_to_subdirectories(self.node().root(), |name| {
             obsolete.iter().any(|own| own == name)
         })?);

@@ -58,7 +58,8 @@ impl HostContext {
         let secret = self.assets().secret(slot).ok_or_else(|| {
             HostCallError::invalid("the sensitive value is no text, or no longer declared")
         })?;
-        (self.has_read_secret, self.adds_secret) = (true, true);
+        self.has_read_secret = true;
+        self.adds_secret = true;
         self.trace_secret();
         self.trace_constant();
         Ok(secret

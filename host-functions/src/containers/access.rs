@@ -86,7 +86,8 @@ impl HostContext {
         name: &str,
         steps: &[Vec<u8>],
     ) -> Result<Option<String>, HostCallError> {
-        let (root, existing) = (self.node().root(), self.node().existing_mounts()?);
+        let root = self.node().root();
+        let existing = self.node().existing_mounts()?;
         let written_by_others: Vec<_> = existing
             .iter()
             .filter(|mount| mount.is_writable && mount.container != name)
@@ -152,8 +153,8 @@ impl HostContext {
         }
         let target = resolve::open(self.node().root(), source.as_bytes(), OFlags::PATH)?;
         self.refuse_denied_path(request, target.path())?;
-        let (grant, real) =
-            (self.permissions().grant.clone(), String::from_utf8_lossy(target.path()).into_owned());
+        let grant = self.permissions().grant.clone();
+        let real = String::from_utf8_lossy(target.path()).into_owned();
         self.refuse_replaceable_mount(target.path())?;
         if !mount.is_read_only {
             self.node().root().untrusted_links().add_directories([target.path().to_vec()])?;

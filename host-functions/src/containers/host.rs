@@ -59,7 +59,8 @@ impl Declaration {
 
     /// Returns each variable as `NAME=VALUE`.
     fn variables(&self, context: &HostContext) -> Result<Zeroizing<Vec<String>>, HostCallError> {
-        let (mut variables, mut size) = (Zeroizing::new(Vec::new()), 0);
+        let mut variables = Zeroizing::new(Vec::new());
+        let mut size = 0;
         for (name, value) in self.settings.environment.iter().zip(&self.values) {
             let value = context.resolve_text(value)?;
             size += value.len();
@@ -94,7 +95,7 @@ impl Declaration {
         };
         let mut log = api.last_log_lines(name)?;
         // The log may repeat a secret in any form.
-        let slots = Vec::from_iter(self.values.iter().flat_map(GuestText::slots));
+        let slots: Vec<_> = self.values.iter().flat_map(GuestText::slots).collect();
         if !slots.is_empty() {
             context.reveal_text(
                 &self.settings.name,
@@ -177,7 +178,8 @@ impl wit::Host for HostContext {
         if !declaration.values.is_empty() {
             self.secret_usage.count_comparison_of_variables()?;
         }
-        let (settings, api) = (&declaration.settings, self.engine_api(declaration.settings.engine));
+        let settings = &declaration.settings;
+        let api = self.engine_api(declaration.settings.engine);
         let Some(reported) = api.container(&settings.name)? else { return Ok(None) };
         let mut inspection = api.inspection(&reported, settings.namespace_owner())?;
         api.inspect_deploy(settings, &mut inspection)?;
@@ -201,7 +203,8 @@ impl wit::Host for HostContext {
         start_timeout: u16,
     ) -> Result<(), HostCallError> {
         let declaration = Declaration::try_from(declaration)?;
-        let (settings, name) = (&declaration.settings, declaration.settings.name.as_str());
+        let settings = &declaration.settings;
+        let name = declaration.settings.name.as_str();
         let request = declaration.request("containers.change", Operation::Change);
         // The engine resolves the paths of the mounts at each start.
         if matches!(action, Action::Replace | Action::Start | Action::Restart) {

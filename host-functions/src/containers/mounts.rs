@@ -54,7 +54,8 @@ fn bind_mounts(root: &Root, runner: &Runner) -> Result<Vec<BindMount>, HostCallE
     }
     // The way to a socket may have a link. Checking that link must not ask the engine again.
     let root = Root::open("/".as_ref()).map_err(|error| HostCallError::Other(error.to_string()))?;
-    let (known_secrets, deadline) = (&KnownSecrets::default(), Instant::now() + LIST_TIMEOUT);
+    let known_secrets = &KnownSecrets::default();
+    let deadline = Instant::now() + LIST_TIMEOUT;
 
     let mut mounts = Vec::new();
     for engine in [Engine::Docker, Engine::Podman] {
@@ -74,7 +75,8 @@ fn bind_mounts(root: &Root, runner: &Runner) -> Result<Vec<BindMount>, HostCallE
 impl Node {
     /// Lets the resolution of paths ask the engines which directories their containers may write.
     pub(crate) fn watch_container_directories(&self) {
-        let (path, runner) = (self.root().path().to_owned(), self.runner().clone());
+        let path = self.root().path().to_owned();
+        let runner = self.runner().clone();
         self.root().untrusted_links().search_with(Box::new(move || {
             let root =
                 Root::open(&path).map_err(|error| HostCallError::Other(error.to_string()))?;

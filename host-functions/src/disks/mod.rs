@@ -24,7 +24,8 @@ impl wit::Host for HostContext {
 
     fn format(&mut self, device: String, filesystem: wit::Signature) -> Result<(), HostCallError> {
         let disk = self.disk("disks.format", Operation::Change, FORMAT, &device)?;
-        let (node, wit::Signature { kind, label }) = (self.node().clone(), filesystem);
+        let node = self.node().clone();
+        let wit::Signature { kind, label } = filesystem;
         disk.format(&tools(&node, self.deadline()), &Signature { kind, label }, || {
             self.mark_change();
             self.record_action(UndoAction::Irreversible("a file system is never erased".to_owned()))

@@ -78,8 +78,8 @@ impl HostContext {
             self.authorize_capabilities(request, &resolved, handle.as_fd())?;
         }
         if kind == FileKind::Directory {
-            let (real, present) =
-                (self.require_real_path(&object.path, &resolved)?, Writers::of(&handle)?);
+            let real = self.require_real_path(&object.path, &resolved)?;
+            let present = Writers::of(&handle)?;
             self.refuse_new_writer(request, &real, Some(present), present.with(desired))?;
             self.refuse_opened_directory(request, &real, present.with(desired))?;
         }
@@ -192,10 +192,10 @@ impl HostContext {
     /// Returns true if another user could have created the object or moved a directory above it,
     /// now or before a run closed that directory.
     pub(super) fn may_be_planted(&self, resolved: &ResolvedPath) -> Result<bool, HostCallError> {
-        let (root, failed) =
-            (self.node().root(), |errno| resolved.failed("accessing a directory above", errno));
-        let (mut name, mut below) =
-            (if resolved.name == b"." { b"..".to_vec() } else { b".".to_vec() }, None);
+        let root = self.node().root();
+        let failed = |errno| resolved.failed("accessing a directory above", errno);
+        let mut name = if resolved.name == b"." { b"..".to_vec() } else { b".".to_vec() };
+        let mut below = None;
         loop {
             let stat = rustix::fs::statat(&resolved.parent, name.as_slice(), AtFlags::empty())
                 .map_err(failed)?;

@@ -94,10 +94,8 @@ impl HostContext {
         let (_handle, stat) = resolved.handle()?.ok_or(HostCallError::NotFound)?;
         self.guard(request, &stat)?;
         resolved.require_kind(&stat, FileKind::File)?;
-        let (file, size) = (
-            std::os::fd::OwnedFd::from(open_existing_file(&resolved, &stat)?),
-            stat.st_size.unsigned_abs(),
-        );
+        let file = std::os::fd::OwnedFd::from(open_existing_file(&resolved, &stat)?);
+        let size = stat.st_size.unsigned_abs();
         let too_large = || {
             HostCallError::TooLarge(format!(
                 "`{source}` is too large to copy; a private file can have 64 MiB"

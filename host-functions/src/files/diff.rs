@@ -170,7 +170,7 @@ fn has_declared(state: &str, text: &str) -> bool {
         text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty())
     }
     let state = state.replace("\\n", " ").replace("\\t", " ");
-    let known = std::collections::BTreeSet::from_iter(words(&state));
+    let known: std::collections::BTreeSet<_> = words(&state).collect();
     known.contains(hex::encode(Sha256::digest(text)).as_str())
         || words(text).all(|word| known.contains(word))
 }

@@ -43,7 +43,8 @@ impl permissions::Host for HostContext {
         directory: Vec<u8>,
         change: permissions::Permissions,
     ) -> Result<permissions::Differing, HostCallError> {
-        let (path, change) = (NodePath::parse(directory)?, PermissionChange::try_from(change)?);
+        let path = NodePath::parse(directory)?;
+        let change = PermissionChange::try_from(change)?;
         let request = requests::compare_permissions(&path);
         self.authorize(&request)?;
         let PermissionDifferences { count, first } =
@@ -56,7 +57,8 @@ impl permissions::Host for HostContext {
         directory: Vec<u8>,
         change: permissions::Permissions,
     ) -> Result<(), HostCallError> {
-        let (path, change) = (NodePath::parse(directory)?, PermissionChange::try_from(change)?);
+        let path = NodePath::parse(directory)?;
+        let change = PermissionChange::try_from(change)?;
         let mode = Some(change.add | change.add_execute).filter(|mode| *mode != 0);
         let attributes = Attributes { owner: change.owner, group: change.group, mode };
         super::attributes::check_attributes(attributes)?;
@@ -167,11 +169,12 @@ impl files::HostObject for HostContext {
     ) -> Result<(), HostCallError> {
         let object = self.object(&object)?;
         let attributes = validated_attributes(attributes)?;
-        let request = match self.permissions().grant.builtin && attributes.mode.is_none() {
+        let request = if self.permissions().grant.builtin && attributes.mode.is_none() {
             // `file` gives a parent the owner of the directory above it.
-            true => requests::make_directory(&object.path, Attributes::default())
-                .needs(Permission::Attributes(attributes)),
-            false => requests::make_directory(&object.path, attributes),
+            requests::make_directory(&object.path, Attributes::default())
+                .needs(Permission::Attributes(attributes))
+        } else {
+            requests::make_directory(&object.path, attributes)
         };
         self.authorize(&request)?;
         self.make_object_directory(&request, &object, attributes)

@@ -47,8 +47,8 @@ impl HostContext {
             .open_in_place_target(request, object, content, desired)
             .inspect_err(|_| self.clear_change_mark(changed_before))?;
         let InPlaceTarget { resolved, file, stat, capabilities, length } = target;
-        let (keeps_owner, desired) =
-            (ownership(&stat, desired).is_none(), with_defaults_from_stat(desired, &stat));
+        let keeps_owner = ownership(&stat, desired).is_none();
+        let desired = with_defaults_from_stat(desired, &stat);
         // Until the new content is complete, only users who may read both versions have access.
         let both = desired.mode.map(|mode| mode & stat.st_mode & 0o777);
         set_attributes_on_fd(&resolved, file.as_fd(), Attributes { mode: both, ..desired })?;

@@ -34,8 +34,8 @@ pub fn inspect(
     if observation.kind != FileKind::File || observation.size > MAX_READ_BYTES.into() {
         return Ok(None);
     }
-    let (content, request) =
-        (context.read_traced(&object, 0, MAX_READ_BYTES)?, requests::read(&object.path));
+    let content = context.read_traced(&object, 0, MAX_READ_BYTES)?;
+    let request = requests::read(&object.path);
     if node.known_secrets().occur_in(&content) || has_private_key(&content) {
         return Err(context.deny(&request, DenialRule::SecretFile { path: path.to_vec() }));
     }

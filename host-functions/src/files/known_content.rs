@@ -74,11 +74,9 @@ mod tests {
         let path = directory.path().join("a");
         let stat = || rustix::fs::stat(&path).unwrap();
         fs::write(&path, "one").unwrap();
-        let (file, digest, later) = (
-            File::open(&path).unwrap(),
-            Digest([1; 32]),
-            SystemTime::now() + 2 * CHANGE_TIME_MARGIN,
-        );
+        let file = File::open(&path).unwrap();
+        let digest = Digest([1; 32]);
+        let later = SystemTime::now() + 2 * CHANGE_TIME_MARGIN;
         assert_eq!(
             KnownContent::new(&file, &stat(), digest, SystemTime::now()),
             None,

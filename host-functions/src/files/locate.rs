@@ -90,7 +90,8 @@ impl HostContext {
             return self.check_object(request, resolved, b"/");
         };
         if let Some(last) = self.last_directory.as_ref().filter(|last| last.named == named) {
-            let (resolved, real_path) = (at(Arc::clone(&last.fd), name), join(&last.real, name));
+            let resolved = at(Arc::clone(&last.fd), name);
+            let real_path = join(&last.real, name);
             self.authorize_resolved(request, &real_path)?;
             self.check_path(request, &real_path)?;
             return self.check_object(request, resolved, &real_path);
@@ -170,7 +171,8 @@ impl HostContext {
         request: &AccessRequest,
         resolved: &ResolvedPath,
     ) -> Result<(), HostCallError> {
-        let (protected, parent) = (self.node().protected(), resolved.parent.as_fd());
+        let protected = self.node().protected();
+        let parent = resolved.parent.as_fd();
         let failed = |errno| resolved.failed("accessing the parent directories of", errno);
         if let Some(what) = protected.find_parent(parent).map_err(failed)? {
             return Err(self.deny(request, DenialRule::Protected { what }));

@@ -89,7 +89,8 @@ impl HostContext {
         let (resolved, directory) = self.open_archive_directory(request, path)?;
         let (resolved, directory) = resolved.zip(directory).ok_or(HostCallError::NotFound)?;
         let top = PathBuf::from(OsStr::from_bytes(&self.require_real_path(path, &resolved)?));
-        let (mut pending, mut differing) = (vec![String::new()], PermissionDifferences::default());
+        let mut pending = vec![String::new()];
+        let mut differing = PermissionDifferences::default();
         let secret_files = self.node().secret_files().existing(self.node().root());
         let mut first_opened = None;
         while let Some(name) = pending.pop() {
@@ -161,9 +162,10 @@ impl HostContext {
         is_directory: bool,
         change: PermissionChange,
     ) -> Result<(), HostCallError> {
-        let fd = match is_directory {
-            true => directory.subdirectory(name)?,
-            false => directory.open_file(name)?.map(|(fd, _)| fd),
+        let fd = if is_directory {
+            directory.subdirectory(name)?
+        } else {
+            directory.open_file(name)?.map(|(fd, _)| fd)
         };
         let (Some(fd), Some((parent, last))) = (fd, directory.parent(name)?) else { return Ok(()) };
         let last = if last.is_empty() { "." } else { last };

@@ -41,13 +41,14 @@ impl HostContext {
         if is_directory && recursive {
             tree::remove_contents(self, request, &resolved, directory.as_fd())?;
         }
-        let removed = match is_directory {
-            true => remove_directory(&resolved),
-            false => atomic_replace::remove_if_unchanged(
+        let removed = if is_directory {
+            remove_directory(&resolved)
+        } else {
+            atomic_replace::remove_if_unchanged(
                 &resolved,
                 self.staging_name()?,
                 object.last_observation.get(),
-            ),
+            )
         };
         let is_there = |now: Stat| FileIdentity::of(&now) == FileIdentity::of(&stat);
         if removed.is_err()

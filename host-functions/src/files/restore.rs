@@ -204,11 +204,10 @@ impl HostContext {
         // While the handle is open, no other object gets the number of its inode.
         let found = resolved.handle()?;
         let stat = found.as_ref().map(|(_, stat)| stat);
-        let (object, kind) = (self.observed(path, stat)?, stat.map(FileKind::of).transpose()?);
-        let (replacing, modifying) = (
-            requests::commit(&object.path),
-            requests::set_attributes(&object.path, Attributes::default()),
-        );
+        let object = self.observed(path, stat)?;
+        let kind = stat.map(FileKind::of).transpose()?;
+        let replacing = requests::commit(&object.path);
+        let modifying = requests::set_attributes(&object.path, Attributes::default());
         let ObjectState::Path(state) = state else {
             return self.remove_object(&replacing, &object, false);
         };
@@ -343,15 +342,17 @@ impl HostContext {
         let mut context = Self::of_host(self.node(), &[], self.deadline());
         let resolved = self.resolve_recorded(path)?.ok_or(HostCallError::NotFound)?;
         let object = context.observed(path, resolved.stat()?.as_ref())?;
-        let (content, kept) = (FileContent::Inline(content.into()), Attributes::default());
-        match resolved.is_mount_point() {
-            true => context.write_object_in_place(
+        let content = FileContent::Inline(content.into());
+        let kept = Attributes::default();
+        if resolved.is_mount_point() {
+            context.write_object_in_place(
                 &requests::set_attributes(&object.path, kept),
                 &object,
                 &content,
                 kept,
-            ),
-            false => context.replace_file(&object, &content, kept, None),
+            )
+        } else {
+            context.replace_file(&object, &content, kept, None)
         }
     }
 
@@ -369,7 +370,8 @@ impl HostContext {
             _ => return Ok(()),
         };
         self.record_path(&path, Extent::Attributes)?;
-        let ((owner, group), extended) = (self.node().run_as(), Vec::new());
+        let (owner, group) = self.node().run_as();
+        let extended = Vec::new();
         let state = PathState { owner, group, mode, extended, ..*state };
         self.restore_path(&path, &ObjectState::Path(state.into()), Path::new(""))
     }

@@ -454,7 +454,8 @@ impl HostContext {
             self.refuse_foreign_writer(request, &real, mode.unwrap_or_default())?;
         }
 
-        let (root, marks) = (self.node().root(), self.node().secret_files());
+        let root = self.node().root();
+        let marks = self.node().secret_files();
         let old = || {
             marks.at(root, resolved).or_else(|| marks.find(root, resolved, &resolved.stat().ok()??))
         };

@@ -22,15 +22,14 @@ impl HostContext {
         if !selinux::is_enabled() {
             return change(self);
         }
-        let before = BTreeSet::from_iter(
-            list(self)?.into_iter().filter(|path| self.handle_at(path).is_some()),
-        );
+        let before: BTreeSet<_> =
+            list(self)?.into_iter().filter(|path| self.handle_at(path).is_some()).collect();
         let changed = change(self);
-        let added = Vec::from_iter(list(self)?.into_iter().filter(|path| !before.contains(path)));
+        let added: Vec<_> = list(self)?.into_iter().filter(|path| !before.contains(path)).collect();
         for paths in added.chunks(selinux::BATCH_SIZE) {
-            selinux::label_new(&Vec::from_iter(
-                paths.iter().filter_map(|path| self.handle_at(path)),
-            ))?;
+            selinux::label_new(
+                &paths.iter().filter_map(|path| self.handle_at(path)).collect::<Vec<_>>(),
+            )?;
         }
         changed
     }
@@ -49,10 +48,14 @@ impl HostContext {
         let objects = [host_access::join(&top, b"lost+found"), top]
             .into_iter()
             .filter_map(|path| self.handle_at(&path));
-        selinux::label_new(&Vec::from_iter(objects.filter(|(handle, _)| {
-            selinux::type_of(handle.as_fd()).is_some_and(|found| found == "unlabeled_t")
-                && is_writable(handle)
-        })))
+        selinux::label_new(
+            &objects
+                .filter(|(handle, _)| {
+                    selinux::type_of(handle.as_fd()).is_some_and(|found| found == "unlabeled_t")
+                        && is_writable(handle)
+                })
+                .collect::<Vec<_>>(),
+        )
     }
 
     /// Warns if sshd may not read a file with keys. The policy knows only the usual places for homes.

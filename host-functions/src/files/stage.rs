@@ -194,7 +194,8 @@ impl HostContext {
         set_attributes_on_fd(&staging.resolved, file.as_fd(), attributes)?;
         rustix::fs::fsync(&file)
             .map_err(|errno| staging.resolved.failed("syncing the new content of", errno))?;
-        let (changes, is_secret) = (self.changes(), self.is_secret(content));
+        let changes = self.changes();
+        let is_secret = self.is_secret(content);
         Ok(Staged {
             path: object.path.clone(),
             last_observation: object.last_observation.clone(),
@@ -209,8 +210,8 @@ impl HostContext {
     /// Returns the attributes of a secret in a directory that others can write. It takes none from
     /// the existing file or the directory.
     pub(super) fn attributes_of_secret(&self, declared: Attributes) -> Attributes {
-        let ((user, group), Attributes { owner, group: declared_group, mode }) =
-            (self.node().run_as(), declared);
+        let (user, group) = self.node().run_as();
+        let Attributes { owner, group: declared_group, mode } = declared;
         Attributes {
             owner: owner.or(Some(user)),
             group: declared_group.or(Some(group)),
@@ -228,7 +229,8 @@ impl HostContext {
         attributes: Attributes,
         content: &FileContent,
     ) -> Result<Attributes, HostCallError> {
-        let (kind, has_mode) = (now.map(FileKind::of).transpose()?, attributes.mode.is_some());
+        let kind = now.map(FileKind::of).transpose()?;
+        let has_mode = attributes.mode.is_some();
         let attributes = match (kind, now) {
             (Some(FileKind::Directory), _) => {
                 return Err(HostCallError::WrongKind(format!(

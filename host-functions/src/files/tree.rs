@@ -44,7 +44,8 @@ impl HostContext {
             return Err(self
                 .deny(request, DenialRule::Protected { what: "a kernel file system".to_owned() }));
         }
-        let (mut names, mut size) = (Vec::new(), 0);
+        let mut names = Vec::new();
+        let mut size = 0;
         for name in names_in(&resolved, &open_top_directory(&resolved, handle.as_fd())?)? {
             self.check_deadline()?;
             let name = name?.into_bytes();

@@ -117,18 +117,22 @@ impl HostContext {
             .then(|| self.node().secret_files().find(self.node().root(), resolved, stat))
             .flatten();
         // A path is marked before the run writes its secret. Only the label shows that the old content is one too.
-        let secret =
-            secret.map(|mark| match extent == Extent::Whole && !Label::Secret.is_at(resolved) {
-                true => SecretFile::at(mark.path),
-                false => mark,
-            });
+        let secret = secret.map(|mark| {
+            if extent == Extent::Whole && !Label::Secret.is_at(resolved) {
+                SecretFile::at(mark.path)
+            } else {
+                mark
+            }
+        });
         let mut extended: Vec<_> = extended
             .0
             .into_iter()
             .map(|(name, value)| (TextOrBytes(name), TextOrBytes(value)))
             .collect();
         extended.sort();
-        let (owner, group, mode) = (stat.st_uid, stat.st_gid, stat.st_mode & 0o7777);
+        let owner = stat.st_uid;
+        let group = stat.st_gid;
+        let mode = stat.st_mode & 0o7777;
         let born = birth_time(handle).unwrap_or_default();
         let can_return = stores && (extent == Extent::Whole || has_capabilities);
         let parents = if can_return { parents_of(resolved)? } else { Vec::new() };
@@ -170,7 +174,8 @@ impl HostContext {
     /// contents.
     pub(crate) fn tree_paths(&self, path: &[u8]) -> Result<Vec<Vec<u8>>, HostCallError> {
         let real = self.node().real_entry(path);
-        let (mut found, mut next) = (Vec::from_iter(real), 0);
+        let mut found: Vec<_> = real.into_iter().collect();
+        let mut next = 0;
         while let Some(path) = found.get(next).cloned() {
             self.check_deadline()?;
             found.extend(
@@ -193,15 +198,16 @@ impl HostContext {
         let directory_of = |candidate: &ResolvedPath| {
             rustix::fs::fstat(&candidate.parent).ok().map(|stat| identity(&stat))
         };
-        match self
+        if self
             .resolve_recorded(&real)?
             .is_some_and(|candidate| directory_of(&candidate) == directory_of(resolved))
         {
-            true => Ok(Some(real)),
-            false => Err(HostCallError::UnsafePath(format!(
+            Ok(Some(real))
+        } else {
+            Err(HostCallError::UnsafePath(format!(
                 "another process replaced a directory above `{}`",
                 resolved.display_path
-            ))),
+            )))
         }
     }
 
@@ -278,7 +284,8 @@ impl HostContext {
 /// Returns the directories above a recorded path, nearest first, up to the node's root.
 pub(super) fn parents_of(resolved: &ResolvedPath) -> Result<Vec<ParentState>, HostCallError> {
     let failed = |errno| resolved.failed("reading the directories above", errno);
-    let (mut directory, mut parents) = (Arc::clone(&resolved.parent), Vec::new());
+    let mut directory = Arc::clone(&resolved.parent);
+    let mut parents = Vec::new();
     for _ in resolved.display_path.matches('/') {
         let stat = rustix::fs::fstat(&directory).map_err(failed)?;
         parents.push(ParentState {

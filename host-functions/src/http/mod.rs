@@ -64,9 +64,10 @@ impl HostContext {
             return Err(another_root_error());
         }
         let origin = &request.target.origin;
-        let roots = match origin.starts_with("https:") {
-            true => self.trusted_roots(access, request.ca_file.as_ref())?,
-            false => Vec::new(),
+        let roots = if origin.starts_with("https:") {
+            self.trusted_roots(access, request.ca_file.as_ref())?
+        } else {
+            Vec::new()
         };
         let tls = TlsConfig::builder()
             .provider(TlsProvider::Rustls)
@@ -90,8 +91,8 @@ impl HostContext {
                 return Err(HostCallError::NotFound);
             };
             let origin = format!("{UNIX_ORIGIN}{}", String::from_utf8_lossy(&path));
-            let (real, grant) =
-                (HttpTarget { origin, ..request.target.clone() }, &self.permissions().grant);
+            let real = HttpTarget { origin, ..request.target.clone() };
+            let grant = &self.permissions().grant;
             if !grant.objects.grants_request(verb, &real, false)
                 || grant.files.deny.iter().any(|pattern| pattern.matches(&path))
             {
@@ -156,7 +157,8 @@ impl HostContext {
         };
         let mut response = answer.map_err(|error| self.http_error(&error))?;
         // The guest's own limit comes last, or it would show the length of a secret.
-        let (mut body, mut reader) = (Vec::new(), response.body_mut().as_reader());
+        let mut body = Vec::new();
+        let mut reader = response.body_mut().as_reader();
         let read = reader.by_ref().take(u64::from(MAX_BODY_BYTES) + 1).read_to_end(&mut body);
         read.map_err(|error| self.http_error(&error.into()))?;
         drop(reader);

@@ -51,8 +51,10 @@ pub(super) fn check_rules(rules: &str) -> Result<(), HostCallError> {
             "the rules exceed the limit of {MAX_RULES_BYTES} bytes"
         )));
     }
-    let (mut depth, mut plain, mut is_quoted, mut is_comment) =
-        (0_i32, String::new(), false, false);
+    let mut depth = 0_i32;
+    let mut plain = String::new();
+    let mut is_quoted = false;
+    let mut is_comment = false;
     for c in rules.chars() {
         match c {
             '\n' => is_comment = false,
@@ -173,7 +175,9 @@ fn rules_of(finished: &ToolOutput) -> String {
 /// Leaves out the elements of sets that packets and other programs fill while the firewall works.
 /// `nft` lists the flags of a set before its elements.
 fn without_live_elements<'t>(lines: &[&'t str]) -> Vec<&'t str> {
-    let (mut static_lines, mut is_live, mut open) = (Vec::new(), false, 0_usize);
+    let mut static_lines = Vec::new();
+    let mut is_live = false;
+    let mut open = 0_usize;
     for line in lines {
         let text = line.trim();
         is_live = match text {

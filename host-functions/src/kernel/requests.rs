@@ -50,11 +50,10 @@ pub(crate) fn set_firewall(table: &str) -> AccessRequest {
 /// grant.
 pub(crate) fn read_mount(call: &'static str, path: &NodePath) -> AccessRequest {
     let request = AccessRequest::new(call, Operation::Metadata, path);
-    match is_kernel_path(path.as_bytes()) || path.as_bytes() == b"/" {
-        true => request,
-        false => {
-            request.needs(Permission::Path { path: path.clone(), operation: PathOperation::Read })
-        }
+    if is_kernel_path(path.as_bytes()) || path.as_bytes() == b"/" {
+        request
+    } else {
+        request.needs(Permission::Path { path: path.clone(), operation: PathOperation::Read })
     }
 }
 

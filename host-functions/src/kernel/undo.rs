@@ -50,7 +50,7 @@ pub(crate) fn coupled_parameters(name: &str) -> Vec<String> {
     let family = match name {
         "net.ipv4.ip_forward" | "net.ipv4.conf.all.forwarding" => "ipv4",
         "net.ipv6.conf.all.forwarding" => "ipv6",
-        _ => return Vec::from_iter(alternative_parameter(name).map(str::to_owned)),
+        _ => return alternative_parameter(name).map(str::to_owned).into_iter().collect::<Vec<_>>(),
     };
     let entries =
         std::fs::read_dir(format!("/proc/sys/net/{family}/conf")).into_iter().flatten().flatten();
@@ -143,7 +143,7 @@ impl HostContext {
         let table =
             self.node().root().read_file(b"/etc/fstab", MAX_TABLE_BYTES)?.unwrap_or_default();
         Ok(String::from_utf8_lossy(&table).lines().rev().find_map(|line| {
-            match Vec::from_iter(line.split_whitespace())[..] {
+            match line.split_whitespace().collect::<Vec<_>>()[..] {
                 [source, point, _, options, ..] if point == path && !source.starts_with('#') => {
                     Some(options.split(',').any(|option| matches!(option, "bind" | "rbind")))
                 }

@@ -58,7 +58,8 @@ impl HostContext {
         name: &str,
         change: &OpenrcChange,
     ) -> Result<(), HostCallError> {
-        let (openrc, name) = (self.node().openrc(), service_name(name)?);
+        let openrc = self.node().openrc();
+        let name = service_name(name)?;
         if openrc.service(&name).map_err(to_host_error)?.is_none() {
             return Ok(());
         }

@@ -40,10 +40,8 @@ impl packages::Host for HostContext {
         let manager = PackageManager::try_from(manager)?;
         check_count("query", subjects.len())?;
         let subjects: Vec<PackageName> = subjects.into_iter().map(PackageName::from).collect();
-        let (offers, similar) = (
-            detail.contains(packages::Detail::CANDIDATE),
-            detail.contains(packages::Detail::SIMILAR),
-        );
+        let offers = detail.contains(packages::Detail::CANDIDATE);
+        let similar = detail.contains(packages::Detail::SIMILAR);
         self.query_traced(manager, &subjects, offers, similar)
     }
 
@@ -53,7 +51,8 @@ impl packages::Host for HostContext {
         subject: packages::Subject,
         origin: packages::Origin,
     ) -> Result<Option<String>, HostCallError> {
-        let (manager, subject) = (PackageManager::try_from(manager)?, PackageName::from(subject));
+        let manager = PackageManager::try_from(manager)?;
+        let subject = PackageName::from(subject);
         let node = Arc::clone(self.node());
         let asset = match &origin {
             packages::Origin::File(asset) => Some(asset.parse::<AssetName>()?),
@@ -61,7 +60,8 @@ impl packages::Host for HostContext {
         };
         self.authorize(&requests::version_from(&subject, asset.as_ref()))?;
         check_subject(manager, &subject)?;
-        let (driver, tools) = (manager.driver(), self.tools(&node));
+        let driver = manager.driver();
+        let tools = self.tools(&node);
         if let packages::Origin::Release(release) = &origin {
             transaction::check_release(manager, release)?;
             return driver.candidate_in_release(&tools, &subject, release);
@@ -84,7 +84,8 @@ impl packages::Host for HostContext {
     fn index(&mut self, manager: packages::Manager) -> Result<packages::IndexState, HostCallError> {
         let manager = PackageManager::try_from(manager)?;
         self.authorize(&requests::index(manager))?;
-        let (index, root) = (manager.driver().index(), self.node().root());
+        let index = manager.driver().index();
+        let root = self.node().root();
         let in_run = self.node().packages().fetched(manager);
         let fetched = index.fetched_at(root)?.max(in_run);
         let age = |time: SystemTime| time.elapsed().unwrap_or_default().as_secs();
@@ -198,7 +199,8 @@ impl packages::Host for HostContext {
         host_drivers::packages::lock::wait(&tools, manager.driver().lock_files())?;
         node.packages().invalidate();
         self.mark_change();
-        let (began, result) = (SystemTime::now(), transaction::refresh(manager.driver(), &tools));
+        let began = SystemTime::now();
+        let result = transaction::refresh(manager.driver(), &tools);
         node.packages().invalidate();
         node.packages()
             .has_dead_source

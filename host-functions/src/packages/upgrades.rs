@@ -125,7 +125,8 @@ impl HostContext {
                 "`exclude` has too many or too long names".to_owned(),
             ));
         }
-        let (driver, tools) = (manager.driver(), tools(self.node(), self.deadline()));
+        let driver = manager.driver();
+        let tools = tools(self.node(), self.deadline());
         let table = driver.read(&tools)?;
         let must_stay = |name: &str| {
             table.is_held(name)
@@ -151,8 +152,8 @@ impl HostContext {
                 step.name
             )));
         }
-        let mut planned =
-            Vec::from_iter(steps.into_iter().map(|step| planned_change(manager, &table, step)));
+        let mut planned: Vec<_> =
+            steps.into_iter().map(|step| planned_change(manager, &table, step)).collect();
         planned.sort_by(|left, right| left.name.cmp(&right.name));
         Ok((transaction, planned))
     }

@@ -38,12 +38,14 @@ impl HostContext {
         });
         let verb = verb.unwrap_or("run");
         let arguments = command.arguments.iter().flat_map(GuestText::plain_parts);
-        let paths =
-            arguments.flat_map(words).filter(|word| word.starts_with('/')).map(str::as_bytes);
-        let paths = paths
-            .chain(command.directory.as_ref().map(NodePath::as_bytes))
-            .filter(|_| verb != "query" && command.writes.as_ref().is_none_or(Vec::is_empty));
-        for path in std::iter::once(command.program.as_bytes()).chain(paths) {
+        let mut paths = vec![command.program.as_bytes()];
+        if verb != "query" && command.writes.as_ref().is_none_or(Vec::is_empty) {
+            let named = arguments.flat_map(words).filter(|word| word.starts_with('/'));
+            paths.extend(named.map(str::as_bytes));
+            paths.extend(command.directory.as_ref().map(NodePath::as_bytes));
+        }
+
+        for path in paths {
             let Some(found) = self.find(path)? else { continue };
             if let Some(pattern) = self.find_deny_pattern(&denied, path, &found) {
                 return Err(

@@ -29,7 +29,7 @@ impl RevealedOutput {
 
     /// Adds lines, unless the text has them already. They may come from another run.
     pub fn add(&self, lines: &str) {
-        let lines = String::from_iter(lines.lines().map(|text| line(text) + "\n"));
+        let lines: String = lines.lines().map(|text| line(text) + "\n").collect();
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if all.len() < MAX_TOTAL_BYTES && !all.contains(&lines) {
             *all += &lines;
@@ -60,10 +60,10 @@ impl HostContext {
         for value in values.filter(|value| !value.trim_ascii().is_empty()) {
             text = text.replace(&*String::from_utf8_lossy(value.trim_ascii()), MASK);
         }
-        let lines = Vec::from_iter(text.lines().map(|line| format!("  {line}\n")));
+        let lines: Vec<_> = text.lines().map(|line| format!("  {line}\n")).collect();
         if !lines.is_empty() {
-            let (resource, last) =
-                (&self.permissions().resource, &lines[lines.len().saturating_sub(MAX_LINES)..]);
+            let resource = &self.permissions().resource;
+            let last = &lines[lines.len().saturating_sub(MAX_LINES)..];
             revealed.add(&format!("output of `{source}` for {resource}:\n{}", last.concat()));
         }
     }

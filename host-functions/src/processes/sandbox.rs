@@ -122,12 +122,12 @@ impl HostContext {
             .node()
             .real_directory(command.program.as_bytes())
             .map(|path| PathBuf::from(OsString::from_vec(path)));
-        let named = Vec::from_iter(
-            view.sockets.iter().chain(view.writable.iter().flatten()).chain(&program),
-        );
+        let named: Vec<_> =
+            view.sockets.iter().chain(view.writable.iter().flatten()).chain(&program).collect();
         let patterns = &self.permissions().grant.files.read;
 
-        let (mut unchecked, mut hidden) = (private.clone(), Vec::new());
+        let mut unchecked = private.clone();
+        let mut hidden = Vec::new();
         while let Some(path) = unchecked.pop() {
             let own = Path::new(OsStr::from_bytes(&path));
             if patterns.iter().any(|pattern| pattern.covers_beneath(&path))
@@ -183,7 +183,7 @@ impl HostContext {
     /// # Errors
     /// If policy denies files in any directory. They cannot be hidden without hiding the program.
     fn hidden_paths(&self) -> Result<Vec<OsString>, HostCallError> {
-        let mut hidden = Vec::from_iter(self.node().hidden().iter().map(OsString::from));
+        let mut hidden: Vec<_> = self.node().hidden().iter().map(OsString::from).collect();
         for pattern in &self.permissions().grant.files.deny {
             let found = expand_pattern(self.node().root(), pattern);
             if found.iter().any(|path| path == b"/") {
@@ -218,7 +218,8 @@ impl HostContext {
                 return Err(HostCallError::invalid("a file system of the kernel has no sockets"));
             }
             if !self.permissions().grant.objects.grants_command(CONNECT, &[Some(&path)]) {
-                let (arguments, inputs) = (vec![Some(path)], ProgramInputs::default());
+                let arguments = vec![Some(path)];
+                let inputs = ProgramInputs::default();
                 let rule = DenialRule::CommandNotGranted {
                     verb: CONNECT,
                     arguments,
@@ -300,8 +301,9 @@ fn find_private_system_paths(root: &Root) -> Vec<Vec<u8>> {
         .iter()
         .filter(|pattern| pattern.ends_with("/**"))
         .flat_map(|pattern| pattern.parse());
-    let (mut directories, mut private) =
-        (Vec::from_iter(patterns.flat_map(|pattern| expand_pattern(root, &pattern))), Vec::new());
+    let mut directories: Vec<_> =
+        patterns.flat_map(|pattern| expand_pattern(root, &pattern)).collect();
+    let mut private = Vec::new();
     while let Some(directory) = directories.pop() {
         let fd = match open_directory(root, &directory) {
             Ok(PathTarget::Opened { fd, path }) if path == directory => fd,
@@ -317,10 +319,8 @@ fn find_private_system_paths(root: &Root) -> Vec<Vec<u8>> {
             else {
                 continue;
             };
-            let (path, is_directory) = (
-                join(&directory, &name),
-                rustix::fs::FileType::from_raw_mode(stat.st_mode).is_dir(),
-            );
+            let path = join(&directory, &name);
+            let is_directory = rustix::fs::FileType::from_raw_mode(stat.st_mode).is_dir();
             if stat.st_mode & (if is_directory { 0o001 } else { 0o004 }) == 0 {
                 private.push(path);
             } else if is_directory && PUBLIC_TREES.iter().all(|tree| tree.as_bytes() != path) {
@@ -400,7 +400,7 @@ mod root_tests {
         let hidden = |text: &str| {
             let mut found = expand_pattern(&root, &PathPattern::parse(text).unwrap());
             found.sort();
-            Vec::from_iter(found.into_iter().map(|path| String::from_utf8(path).unwrap()))
+            found.into_iter().map(|path| String::from_utf8(path).unwrap()).collect::<Vec<_>>()
         };
         assert_eq!(hidden("/home/*/.ssh/**"), ["/home/a/.ssh", "/home/b/.ssh", "/home/c/.ssh"]);
         assert_eq!(hidden("/home/*/.ssh/*"), [""; 0], "the link of a user is not followed");

@@ -94,9 +94,10 @@ impl HostContext {
 
     fn run_spec(&self, spec: &ProcessSpec, command: &Command) -> Result<ProcessReport, RunError> {
         let run = || self.node().runner().run_command(spec);
-        match command.withholds_output() {
-            true => host_base::rehearsal::between_surveys(self.deadline(), run),
-            false => run(),
+        if command.withholds_output() {
+            host_base::rehearsal::between_surveys(self.deadline(), run)
+        } else {
+            run()
         }
     }
 
@@ -393,7 +394,8 @@ pub fn check_health(
 
 /// Returns `HOME`, `USER` and `LOGNAME` of an account. An id without one has none.
 fn login_variables(node: &Node, user: u32) -> Result<Vec<(String, SensitiveBytes)>, HostCallError> {
-    let (accounts, root) = (node.accounts(), node.root());
+    let accounts = node.accounts();
+    let root = node.root();
     let Some(name) = accounts.name(root, AccountKind::User, user)? else { return Ok(Vec::new()) };
     let home = accounts.user(root, &name)?.map(|user| user.home).unwrap_or_default();
     let variables = [("HOME", &home), ("USER", &name), ("LOGNAME", &name)];

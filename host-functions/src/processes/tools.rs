@@ -189,7 +189,8 @@ impl HostContext {
         writers: Writers,
         group: Option<&str>,
     ) -> Result<bool, HostCallError> {
-        let (root, accounts) = (self.node().root(), self.node().accounts());
+        let root = self.node().root();
+        let accounts = self.node().accounts();
         let is_of_root = is_trusted_owner(root, writers.owner);
         if is_of_root && writers.mode & 0o022 == 0 {
             return Ok(true);
@@ -217,7 +218,8 @@ impl HostContext {
         path: &[u8],
         group: Option<&str>,
     ) -> Result<(), HostCallError> {
-        let (root, mut has_entry) = (self.node().root(), false);
+        let root = self.node().root();
+        let mut has_entry = false;
         for path in std::iter::successors(Some(path), |path| Some(split(path)?.0)) {
             let PathTarget::Opened { fd, .. } = resolve::open(root, path, OFlags::PATH)? else {
                 continue;
@@ -265,9 +267,13 @@ impl HostContext {
                     .flatten()
                     .is_some_and(|text| crate::files::has_private_key(&text))
         };
-        let keys = Vec::from_iter(
-            self.new_outputs().unwrap_or_default().into_iter().filter(is_key).map(SecretFile::at),
-        );
+        let keys: Vec<_> = self
+            .new_outputs()
+            .unwrap_or_default()
+            .into_iter()
+            .filter(is_key)
+            .map(SecretFile::at)
+            .collect();
         if !keys.is_empty()
             && let Err(error) = self.node().secret_files().add(keys)
         {

@@ -40,8 +40,8 @@ impl HostContext {
         room: usize,
     ) -> Result<Option<PlannedObject>, HostCallError> {
         let PlannedObject { path, kind, owner, group, mode } = object;
-        let (path, plain) =
-            (NodePath::parse(path.into_os_string().into_vec())?, Attributes::default());
+        let path = NodePath::parse(path.into_os_string().into_vec())?;
+        let plain = Attributes::default();
         let request = match &kind {
             PlannedKind::Directory => files::requests::make_directory(&path, plain),
             PlannedKind::Symlink(target) => {

@@ -34,7 +34,8 @@ impl HostContext {
         command: &Command,
         directory: &NodePath,
     ) -> Result<(), HostCallError> {
-        let (root, identity) = (self.node().root(), self.identity(command)?);
+        let root = self.node().root();
+        let identity = self.identity(command)?;
         let (user, group) =
             identity.map_or(root.run_as(), |identity| (identity.user, identity.group));
         let PathTarget::Opened { path, .. } = open_directory(root, directory.as_bytes())? else {
@@ -130,7 +131,8 @@ impl HostContext {
         for found in Dir::read_from(&parent).map_err(failed)? {
             let name = found.map_err(failed)?.file_name().to_bytes().to_vec();
             if name != b"." && name != b".." {
-                let (path, display_path) = (join(path, &name), entry.display_path.clone());
+                let path = join(path, &name);
+                let display_path = entry.display_path.clone();
                 let inner = ResolvedPath { parent: Arc::clone(&parent), name, display_path };
                 self.check_entry(&inner, &path, depth + 1, links)?;
             }

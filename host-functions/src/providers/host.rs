@@ -65,7 +65,8 @@ impl HostContext {
     /// Repeats the host calls of the provider, instead of a call to it. Returns `None` if an answer
     /// differs.
     pub(crate) fn repeat_provider(&mut self, calls: &Trace, full: bool) -> Option<()> {
-        let (phase, attempt_state) = (self.phase(), self.attempt_state());
+        let phase = self.phase();
+        let attempt_state = self.attempt_state();
         self.authorize(&if phase == Phase::Inspect {
             requests::inspect()
         } else {
@@ -348,8 +349,8 @@ mod root_tests {
             "{}",
             failure.diagnostic.message
         );
-        let (_, provider) =
-            (now(attempt.context.read("{}".into())), now(attempt.context.selected()).unwrap());
+        let _ = now(attempt.context.read("{}".into()));
+        let provider = now(attempt.context.selected()).unwrap();
         assert_eq!((provider.name.as_str(), provider.schema_version), ("writer", 2));
         assert!(matches!(
             attempt.context.take_provider().unwrap().context().map(|own| own.phase()),

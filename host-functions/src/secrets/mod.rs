@@ -83,8 +83,10 @@ impl HostContext {
         derive: impl FnOnce(&Self) -> Result<Zeroizing<Vec<u8>>, HostCallError>,
     ) -> Result<String, HostCallError> {
         count_use(&mut self.secret_usage.derived_slots, MAX_DERIVED_SLOTS, "new slots")?;
-        let (prefix, number) = (&self.permissions().slot_prefix, self.secret_usage.derived_slots);
-        let (slot, value) = (format!("{prefix}{DERIVED_SLOT}{number}"), derive(self)?);
+        let prefix = &self.permissions().slot_prefix;
+        let number = self.secret_usage.derived_slots;
+        let slot = format!("{prefix}{DERIVED_SLOT}{number}");
+        let value = derive(self)?;
         let assets = WithDerivedSlot { others: self.assets().clone(), slot: slot.clone(), value };
         self.extend_assets(Arc::new(assets), is_asset.then(|| AssetName::Secret(slot.clone())));
         Ok(slot)

@@ -110,7 +110,8 @@ impl TryFrom<types::Text> for GuestText {
         if text.parts.len() > MAX_PARTS {
             return Err(HostCallError::TooLarge(format!("a text has at most {MAX_PARTS} parts")));
         }
-        let (mut secrets, mut plain) = (Vec::new(), String::new());
+        let mut secrets = Vec::new();
+        let mut plain = String::new();
         for part in text.parts {
             match part {
                 types::TextPart::Plain(text) => plain += &text,
@@ -183,7 +184,8 @@ impl HostContext {
         &self,
         text: &GuestText,
     ) -> Result<Zeroizing<Vec<u8>>, HostCallError> {
-        let ((parts, end), values) = (text.parts(), self.encoded_secrets(text)?);
+        let (parts, end) = text.parts();
+        let values = self.encoded_secrets(text)?;
         let pieces =
             parts.iter().zip(&values).flat_map(|((plain, _), value)| [plain.as_bytes(), value]);
         Ok(Zeroizing::new(pieces.chain([end.as_bytes()]).collect::<Vec<_>>().concat()))
@@ -194,7 +196,8 @@ impl HostContext {
         &self,
         text: &GuestText,
     ) -> Result<Vec<Zeroizing<Vec<u8>>>, HostCallError> {
-        let (mut size, mut values) = (text.declared_size(), Vec::new());
+        let mut size = text.declared_size();
+        let mut values = Vec::new();
         for (_, part) in text.parts().0 {
             let value = [part.prefix.as_bytes(), &self.secret_value(&part.slot)?].concat();
             let value = part.encoding.encode(&Zeroizing::new(value));

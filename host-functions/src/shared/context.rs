@@ -171,8 +171,8 @@ impl HostContext {
         if let Some(earlier) = earlier
             && Arc::ptr_eq(&earlier.permissions.grant, &self.permissions.grant)
         {
-            (self.last_directory, self.denied_objects) =
-                (earlier.last_directory, earlier.denied_objects);
+            self.last_directory = earlier.last_directory;
+            self.denied_objects = earlier.denied_objects;
         }
     }
 
@@ -196,10 +196,8 @@ impl HostContext {
     /// # Errors
     /// If another resource claims one of the files. The controller could not compare the two.
     pub(crate) fn follow_home(&mut self, user: &str, home: &str) -> Result<(), HostCallError> {
-        let (moved, resource) = (
-            PermittedEffect::in_home(&self.permissions.effects, user, home),
-            &self.permissions.resource,
-        );
+        let moved = PermittedEffect::in_home(&self.permissions.effects, user, home);
+        let resource = &self.permissions.resource;
         for path in moved.iter().filter_map(PermittedEffect::written_path) {
             self.node.registry().note_in_home(path, resource);
             let is_directory = moved.iter().any(|other| host_access::is_beneath(&other.key, path));

@@ -19,7 +19,8 @@ impl wit::Host for HostContext {
         }
         self.authorize(&request)?;
         let query = serde_json::from_str(&query).map_err(|_| HostCallError::invalid("no query"))?;
-        let (node, grant) = (self.node(), &self.permissions().grant);
+        let node = self.node();
+        let grant = &self.permissions().grant;
         let check_path = |path: &str, is_directory: bool| {
             let path = path.as_bytes();
             let leads_there = |own: &PathPattern| {
@@ -30,7 +31,8 @@ impl wit::Host for HostContext {
             }
             Ok(())
         };
-        let (places, protected) = (node.key_places(), node.protected());
+        let places = node.key_places();
+        let protected = node.protected();
         let survey = Survey {
             tools: crate::packages::host::tools(node, self.deadline()),
             accounts: node.accounts(),

@@ -248,7 +248,8 @@ impl HostContext {
         change: FileChange,
         name: &UnitName,
     ) -> Result<bool, HostCallError> {
-        let (systemd, deadline) = (self.node().systemd(), self.deadline());
+        let systemd = self.node().systemd();
+        let deadline = self.deadline();
         let is_boot = matches!(change, FileChange::Enable | FileChange::Disable);
         let script = if is_boot { systemd.init_script(name, deadline) } else { Ok(None) };
         match script.map_err(|error| to_host_error(name, error))? {

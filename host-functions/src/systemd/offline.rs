@@ -73,9 +73,8 @@ impl HostContext {
             .filter(is_unit)
             .map(|target| format!("{target}.requires/{name}"));
         let places = wants.chain(requires).chain(install.aliases.iter().filter(is_unit).cloned());
-        let mut links = BTreeMap::from_iter(
-            places.map(|place| (format!("{LINK_DIRECTORY}/{place}"), path.clone())),
-        );
+        let mut links: BTreeMap<_, _> =
+            places.map(|place| (format!("{LINK_DIRECTORY}/{place}"), path.clone())).collect();
         if follows_also {
             for other in install.also.iter() {
                 links.extend(self.enabling_links(other.as_str(), false)?);
@@ -88,8 +87,8 @@ impl HostContext {
         let is_masked = self
             .link_target(&format!("{LINK_DIRECTORY}/{name}"))?
             .is_some_and(|target| target == MASK);
-        let (file, links) =
-            (self.unit_file(name.as_str())?, self.enabling_links(name.as_str(), true)?);
+        let file = self.unit_file(name.as_str())?;
+        let links = self.enabling_links(name.as_str(), true)?;
         let present = links
             .keys()
             .map(|link| Ok(self.link_target(link)?.is_some()))
@@ -132,8 +131,8 @@ impl HostContext {
         };
         let mut has_changed = false;
         for (link, target) in links {
-            let (found, adds) =
-                (self.link_target(&link)?, matches!(change, FileChange::Enable | FileChange::Mask));
+            let found = self.link_target(&link)?;
+            let adds = matches!(change, FileChange::Enable | FileChange::Mask);
             match found.as_deref() {
                 Some(found) if change == FileChange::Mask && found != MASK => {
                     return Err(HostCallError::AlreadyExists);
@@ -156,7 +155,8 @@ impl HostContext {
     /// Makes a link with its directories, or removes it.
     fn set_link(&mut self, link: &str, target: Option<&String>) -> Result<(), HostCallError> {
         for end in link.match_indices('/').map(|(index, _)| index).skip(1).chain([link.len()]) {
-            let (path, is_link) = (&link[..end], end == link.len());
+            let path = &link[..end];
+            let is_link = end == link.len();
             let (directory, name) = path.rsplit_once('/').unwrap_or_default();
             if !is_link
                 && matches!(

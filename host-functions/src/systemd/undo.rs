@@ -120,8 +120,11 @@ impl HostContext {
     pub(super) fn record_dependents(&mut self, name: &str) -> Result<(), HostCallError> {
         /// Maximum number of units to record.
         const MAX_DEPENDENTS: usize = 100;
-        let (mut units, mut next) = (vec![name.to_owned()], 0);
-        while let Some(unit) = units.get(next).filter(|_| next < MAX_DEPENDENTS).cloned() {
+        let mut units = vec![name.to_owned()];
+        let mut next = 0;
+        while next < MAX_DEPENDENTS
+            && let Some(unit) = units.get(next).cloned()
+        {
             self.record_object(ObjectName::Unit(unit.clone()), Extent::Whole)?;
             let found = self.systemctl(&[
                 "show",

@@ -115,9 +115,11 @@ impl HostContext {
     }
 
     fn systemctl_of(&self, user: &User, arguments: &[&str]) -> Result<ProcessReport, RunError> {
-        let line = Vec::from_iter(
-            ["/usr/bin/systemctl", "--user"].iter().chain(arguments).map(|word| (*word).to_owned()),
-        );
+        let line: Vec<_> = ["/usr/bin/systemctl", "--user"]
+            .iter()
+            .chain(arguments)
+            .map(|word| (*word).to_owned())
+            .collect();
         let mut spec =
             own_spec(self.node().root(), &line, self.remaining(), ProcessIsolation::NoNewRights)?;
         // The user can stop their systemd, and must not hold up a plan with that.

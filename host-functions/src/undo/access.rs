@@ -125,7 +125,8 @@ pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObjec
                     // Without a copy, nobody can tell what the file has lost.
                     return lists_access(path) || earlier.copy_in(&log.directory).is_none();
                 };
-                let (earlier, present) = (String::from_utf8_lossy(&earlier), present(path));
+                let earlier = String::from_utf8_lossy(&earlier);
+                let present = present(path);
                 (has_lost_line(path, &earlier, &present)
                     && !lists_revoked_keys(context.node(), path))
                     || revokes_by_gain(context.node(), path, &earlier, &present)
@@ -174,13 +175,13 @@ pub(super) fn returning_rights(
 impl Log {
     /// Returns the Base64 data of each SSH key that this run has taken out of a file from which sshd reads keys.
     pub fn revoked_keys(&self, node: &Node) -> BTreeSet<String> {
-        let (places, users) = (node.key_places(), node.local_users().unwrap_or_default());
-        let key_files = BTreeSet::from_iter(
-            users
-                .iter()
-                .flat_map(|(name, id, home)| places.of(name, *id, home))
-                .map(String::into_bytes),
-        );
+        let places = node.key_places();
+        let users = node.local_users().unwrap_or_default();
+        let key_files: BTreeSet<_> = users
+            .iter()
+            .flat_map(|(name, id, home)| places.of(name, *id, home))
+            .map(String::into_bytes)
+            .collect();
         let mut keys = BTreeSet::new();
         for object in &self.objects {
             if let (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(earlier)) =
@@ -194,8 +195,8 @@ impl Log {
                 if path.ends_with(b"/authorized_keys2") {
                     present.extend(node.access_lines(&path[..path.len() - 1]));
                 }
-                let present =
-                    BTreeSet::from_iter(present.iter().flat_map(|line| key_data(&line.text)));
+                let present: BTreeSet<_> =
+                    present.iter().flat_map(|line| key_data(&line.text)).collect();
                 keys.extend(
                     key_data(&String::from_utf8_lossy(&earlier))
                         .filter(|key| !present.contains(key))
@@ -240,7 +241,8 @@ fn revokes_by_gain(node: &Node, path: &[u8], earlier: &str, present: &str) -> bo
 
 /// Returns the names that `keyword` lists in settings of sshd, each with the condition of its `Match` block.
 fn listed_names<'t>(text: &'t str, keyword: &str) -> BTreeSet<(&'t str, &'t str)> {
-    let (mut condition, mut names) = ("", BTreeSet::new());
+    let mut condition = "";
+    let mut names = BTreeSet::new();
     for (name, value) in text.lines().filter_map(|line| line.trim().split_once([' ', '\t', '='])) {
         if name.eq_ignore_ascii_case("Match") {
             condition = value;
@@ -268,9 +270,9 @@ fn narrows_logins(earlier: &str, present: &str) -> bool {
 
 fn has_lost_line(path: &[u8], earlier: &str, present: &str) -> bool {
     let normal = |line: &str| {
-        Vec::from_iter(line.split_whitespace().take_while(|word| *word != "#")).join(" ")
+        line.split_whitespace().take_while(|word| *word != "#").collect::<Vec<_>>().join(" ")
     };
-    let present = BTreeSet::from_iter(present.lines().map(normal));
+    let present: BTreeSet<_> = present.lines().map(normal).collect();
     // A rule of sudo may have got further commands.
     let is_kept = |line: String| {
         if !path.starts_with(b"/etc/sudoers") {
@@ -333,8 +335,10 @@ fn is_wider_account(earlier: &ObjectState, present: &ObjectState) -> bool {
         });
         (earlier != present).then_some((earlier, present))
     };
-    let (password, expiry) = (change("/etc/shadow", 1), change("/etc/shadow", 7));
-    let (primary_group, shell) = (change("/etc/passwd", 3), change("/etc/passwd", 6));
+    let password = change("/etc/shadow", 1);
+    let expiry = change("/etc/shadow", 7);
+    let primary_group = change("/etc/passwd", 3);
+    let shell = change("/etc/passwd", 6);
     password.is_some_and(|(earlier, _)| !earlier.starts_with(b"!"))
         || expiry.is_some_and(|(_, present)| !present.is_empty())
         || primary_group.is_some()
@@ -347,8 +351,8 @@ mod tests {
 
     #[test]
     fn file_revokes_access_only_if_it_loses_a_key_or_rule() {
-        let (ada, both) =
-            ("ssh-ed25519 AAAAa ada\n", "ssh-ed25519 AAAAa ada\nssh-ed25519 AAAAb bob\n");
+        let both = "ssh-ed25519 AAAAa ada\nssh-ed25519 AAAAb bob\n";
+        let ada = "ssh-ed25519 AAAAa ada\n";
         for (path, earlier, present, is_revoked) in [
             ("/root/.ssh/authorized_keys", both, ada, true),
             ("/root/.ssh/authorized_keys", ada, both, false),

@@ -255,12 +255,18 @@ impl Log {
     /// Reads the log in `directory`. Skips an entry that a crash has cut, since its change never
     /// began.
     pub fn read(directory: &Path) -> io::Result<Self> {
-        let (mut objects, mut positions) = (Vec::<ChangedObject>::new(), BTreeMap::new());
-        let (mut actions, mut done, mut open) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
-        let (mut indivisible, mut declared) = (BTreeSet::new(), BTreeMap::new());
-        let (mut subscribers, mut leavers) = (BTreeSet::new(), BTreeSet::new());
+        let mut objects = Vec::<ChangedObject>::new();
+        let mut positions = BTreeMap::new();
+        let mut actions = Vec::new();
+        let mut done = BTreeSet::new();
+        let mut open = BTreeSet::new();
+        let mut indivisible = BTreeSet::new();
+        let mut declared = BTreeMap::new();
+        let mut subscribers = BTreeSet::new();
+        let mut leavers = BTreeSet::new();
         let mut revokers = BTreeSet::new();
-        let (mut logins, mut foreign) = (BTreeSet::new(), BTreeMap::new());
+        let mut logins = BTreeSet::new();
+        let mut foreign = BTreeMap::new();
         let mut causes = BTreeMap::<String, Vec<String>>::new();
         let mut own_login = None;
         let mut validators = BTreeMap::new();
@@ -321,8 +327,8 @@ impl Log {
         revokers.retain(|revoker| {
             actions.iter().any(|(_, resource, action)| resource == revoker && action.is_inverse())
         });
-        let mut irreversible =
-            BTreeSet::from_iter(actions.iter().map(|(_, resource, _)| resource.clone()));
+        let mut irreversible: BTreeSet<_> =
+            actions.iter().map(|(_, resource, _)| resource.clone()).collect();
         for (_, resource, action) in &actions {
             if !matches!(action, UndoAction::Irreversible(_)) {
                 irreversible.remove(resource);
@@ -388,9 +394,12 @@ impl Log {
     /// Adds the refreshes that this run still owed at its end. A `later` run, a person or a reboot has made the service read the
     /// new files by now, so the undo must make it read the restored files.
     pub fn add_owed_refreshes(&mut self, later: &[Self]) {
-        let changed = BTreeSet::from_iter(
-            self.objects.iter().filter(|object| object.may_differ()).map(|object| &object.resource),
-        );
+        let changed: BTreeSet<_> = self
+            .objects
+            .iter()
+            .filter(|object| object.may_differ())
+            .map(|object| &object.resource)
+            .collect();
         // This run may have named the wrong service, or none.
         let subscribers =
             self.subscribers.iter().chain(later.iter().flat_map(|log| &log.subscribers));

@@ -133,12 +133,14 @@ impl Undo {
             interrupted.iter().flat_map(|log| &log.objects).filter(|object| object.after.is_none());
         let half_restored: BTreeSet<&ObjectName> =
             half_restored.map(|object| &object.name).collect();
-        let (mut steps, mut used_time) = (Vec::new(), UsedTime::default());
+        let mut steps = Vec::new();
+        let mut used_time = UsedTime::default();
         context.set_deadline(Instant::now() + STEP_TIMEOUT);
         let lost_login =
             if cause == UndoCause::LockOut { LostLogin::of(&context, &log) } else { None };
         for (index, object) in log.objects.iter().enumerate().rev() {
-            let (source, began) = (LogPosition::Object(index), Instant::now());
+            let source = LogPosition::Object(index);
+            let began = Instant::now();
             match used_time.left(&log, source, None) {
                 Ok(time) => context.set_deadline(began + time),
                 Err(reason) => {
@@ -179,7 +181,8 @@ impl Undo {
         }
         for step in steps.iter_mut().filter(|step| step.is_change()) {
             if let Some(reason) = kept.get(&step.resource) {
-                (step.effect, step.warning) = (StepEffect::Keep((*reason).to_owned()), None);
+                step.effect = StepEffect::Keep((*reason).to_owned());
+                step.warning = None;
             }
         }
         keep_indivisible_files(&log, &mut steps);
@@ -200,9 +203,10 @@ impl Undo {
                 }
                 UndoAction::Refresh { service, is_reload } => (
                     format!("{} of {service}", if *is_reload { "reload" } else { "restart" }),
-                    match policy::is_denied(&denied, service) {
-                        true => StepEffect::Keep("the policy denies the service".to_owned()),
-                        false => StepEffect::Run,
+                    if policy::is_denied(&denied, service) {
+                        StepEffect::Keep("the policy denies the service".to_owned())
+                    } else {
+                        StepEffect::Run
                     },
                 ),
                 UndoAction::Repeat(command) if names_deleted_file(&command.line, &steps) => {
@@ -291,7 +295,8 @@ impl Undo {
                 Some(true) => CHANGED_SINCE,
                 None => NOT_COMPARED,
             };
-            (step.subject, step.effect) = (resource.clone(), StepEffect::Keep(reason.to_owned()));
+            step.subject = resource.clone();
+            step.effect = StepEffect::Keep(reason.to_owned());
         }
     }
 
@@ -545,9 +550,10 @@ impl Planner<'_> {
             (present, Some(after)) => present.matches(after),
         };
         let has_copy = matches!(&earlier, ObjectState::Path(state) if state.copy_in(&self.log.directory).is_some());
-        let obstacle = match is_untouched || is_half_restored {
-            true => self.obstacle(name, (&present, &earlier), has_copy),
-            false => Some(CHANGED_SINCE.to_owned()),
+        let obstacle = if is_untouched || is_half_restored {
+            self.obstacle(name, (&present, &earlier), has_copy)
+        } else {
+            Some(CHANGED_SINCE.to_owned())
         };
         let checked = match obstacle {
             Some(reason) => Err(reason),
@@ -579,8 +585,8 @@ impl Planner<'_> {
             (_, ObjectState::Absent) => StepEffect::Create,
             _ => StepEffect::Update,
         };
-        let (diff, warning) =
-            (self.diff(name, &earlier, &present), warning(name, &earlier, &present));
+        let diff = self.diff(name, &earlier, &present);
+        let warning = warning(name, &earlier, &present);
         let returned_access =
             is_revoked.then(|| access::returning_rights(self.context, self.log, object, &present));
         let is_unnamed = returned_access.as_ref().is_some_and(Vec::is_empty);

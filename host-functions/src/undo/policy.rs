@@ -37,7 +37,7 @@ pub(super) fn check_command(
     command: &RecordedCommand,
 ) -> Result<Grant, String> {
     let grant = policy.grant(&command.module)?;
-    let line = Vec::from_iter(command.line.iter().map(Option::as_deref));
+    let line: Vec<_> = command.line.iter().map(Option::as_deref).collect();
     let mut servers = command.confined.iter().flat_map(|confined| &confined.servers);
     if servers.any(|server| {
         !grant.objects.grants_command(host_access::CONNECT, &[Some(&server.to_string())])

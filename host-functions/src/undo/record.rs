@@ -101,9 +101,10 @@ impl HostContext {
             .recorded
             .get(&object)
             .is_some_and(|recorded| *recorded >= extent);
-        let state = match has_log && !is_recorded {
-            true => self.state_of(&object, extent, ContentCopy::Content)?,
-            false => self.state_of(&object, Extent::Attributes, ContentCopy::Nothing)?,
+        let state = if has_log && !is_recorded {
+            self.state_of(&object, extent, ContentCopy::Content)?
+        } else {
+            self.state_of(&object, Extent::Attributes, ContentCopy::Nothing)?
         };
         let can_restore = extent == Extent::Digest || node.recorder().can_restore(&state);
         if !can_restore {
@@ -121,7 +122,8 @@ impl HostContext {
         object: ObjectName,
         state: ObjectState,
     ) -> Result<(), HostCallError> {
-        let (recorder, resource) = (self.node().recorder(), self.permissions().resource.clone());
+        let recorder = self.node().recorder();
+        let resource = self.permissions().resource.clone();
         // Without a copy, a later change of the content must record the file again.
         let extent = if recorder.can_restore(&state) { state.extent() } else { Extent::Digest };
         {
@@ -192,7 +194,8 @@ impl HostContext {
 
     /// Appends an entry that the module has caused. A foreign module pays for it from its share.
     pub(super) fn append_to_undo_log(&self, entry: &UndoEntry) -> Result<(), HostCallError> {
-        let (recorder, resource) = (self.node().recorder(), &self.permissions().resource);
+        let recorder = self.node().recorder();
+        let resource = &self.permissions().resource;
         if let Some(module) = self.share()? {
             if recorder.lock().shares.add_resource(resource) {
                 let foreign =
@@ -238,7 +241,8 @@ impl HostContext {
 
     /// Records that a login needs the objects of this resource. Call it before the change.
     pub fn record_login_resource(&self) {
-        let (recorder, resource) = (self.node().recorder(), &self.permissions().resource);
+        let recorder = self.node().recorder();
+        let resource = &self.permissions().resource;
         recorder.lock().logins.insert(resource.clone());
         // If the log takes no entry, the change fails at its own entry.
         let _ = recorder.append(&UndoEntry::Login(resource.clone()));
@@ -325,7 +329,8 @@ impl HostContext {
         /// resource.
         const STATE_QUERY_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
         self.mark_new_keys();
-        let (node, deadline) = (Arc::clone(self.node()), self.deadline());
+        let node = Arc::clone(self.node());
+        let deadline = self.deadline();
         let changing = node
             .recorder()
             .lock()

@@ -208,7 +208,8 @@ impl Undo {
     }
 
     fn run_step(&mut self, position: usize, stage: UndoStage) -> Result<(), HostCallError> {
-        let (source, began) = (self.steps[position].source, Instant::now());
+        let source = self.steps[position].source;
+        let began = Instant::now();
         let granted = match source {
             LogPosition::Action(index) => {
                 self.grants.get(&index).and_then(|grant| grant.limits.deadline)
@@ -289,7 +290,8 @@ impl Undo {
     }
 
     fn restore(&mut self, index: usize, stage: UndoStage) -> Result<(), HostCallError> {
-        let (object, context) = (&self.log.objects[index], &mut self.context);
+        let object = &self.log.objects[index];
+        let context = &mut self.context;
         let extent = match &object.before {
             ObjectState::Path(state)
                 if matches!(state.kind, PathKind::File(Some(_)))

@@ -87,7 +87,8 @@ impl Undo {
         let recorder = self.context.node().recorder();
         let _ = recorder.append(&UndoEntry::Validator(resource.to_owned(), validator.clone()));
         if let UndoAction::Refresh { service, .. } = action {
-            let (resource, service) = (resource.to_owned(), service.clone());
+            let resource = resource.to_owned();
+            let service = service.clone();
             let _ = recorder.append(&UndoEntry::Subscriber { resource, service });
         }
     }

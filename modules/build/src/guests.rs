@@ -49,7 +49,8 @@ pub struct Component {
 
 impl Component {
     pub(crate) fn new(name: &str, bytes: Vec<u8>, sources: Vec<PathBuf>) -> Self {
-        let (digest, size) = (Sha256::digest(&bytes).into(), bytes.len());
+        let digest = Sha256::digest(&bytes).into();
+        let size = bytes.len();
         Self { name: name.to_owned(), bytes, digest, size, compiled: false, sources }
     }
 }
@@ -273,7 +274,8 @@ struct MessageTarget {
 }
 
 fn read_messages(stdout: &[u8]) -> Result<Modules, BuildError> {
-    let (mut modules, mut local_manifests) = (Vec::new(), Vec::new());
+    let mut modules = Vec::new();
+    let mut local_manifests = Vec::new();
     for line in stdout.split(|&byte| byte == b'\n').filter(|line| line.starts_with(b"{")) {
         let message: Message =
             serde_json::from_slice(line).map_err(|source| BuildError::Message { source })?;

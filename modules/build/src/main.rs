@@ -9,10 +9,11 @@ use std::path::Path;
 use component_build::{Environment, build_in_workspace};
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let [_, package, directory] = &Vec::from_iter(std::env::args())[..] else {
+    let [_, package, directory] = &std::env::args().collect::<Vec<_>>()[..] else {
         return Err("usage: build-component PACKAGE DIRECTORY".into());
     };
-    let (environment, directory) = (Environment::new(std::env::vars_os()), Path::new(directory));
+    let environment = Environment::new(std::env::vars_os());
+    let directory = Path::new(directory);
     let built = build_in_workspace(&environment, &std::env::current_dir()?, directory, &[package])?;
     Ok(std::fs::write(directory.join(format!("{package}.wasm")), &built[0].bytes)?)
 }

@@ -187,7 +187,7 @@ impl BuildScript {
             return self.build(&all);
         };
         let selection = selection.to_string_lossy();
-        let selected = Vec::from_iter(selection.split(','));
+        let selected: Vec<_> = selection.split(',').collect();
         if let Some(&name) = selected.iter().find(|name| !all.contains(name)) {
             return Err(ScriptError::UnknownModule { name: name.to_owned() });
         }

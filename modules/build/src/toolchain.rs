@@ -262,7 +262,8 @@ impl Toolchain {
         let Some(linker) = find_linker(environment, &identity) else {
             return Ok(Err("WebAssembly linker not found (Debian package `lld`)".to_owned()));
         };
-        let (environment, cargo) = (environment.clone(), PathBuf::from(DEBIAN_CARGO));
+        let environment = environment.clone();
+        let cargo = PathBuf::from(DEBIAN_CARGO);
         Ok(Ok(Self {
             environment,
             target,

@@ -105,8 +105,8 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
         let desired: T::Desired = decode_desired(&state)?;
         Ok(match T::check(&desired, &context)? {
             CheckResult::InSync(Reading { observed, outputs, refreshable, validation }) => {
-                let (observed, outputs) =
-                    (encode_optional(observed.as_ref())?, encode_optional(outputs.as_ref())?);
+                let observed = encode_optional(observed.as_ref())?;
+                let outputs = encode_optional(outputs.as_ref())?;
                 lifecycle::CheckResult::InSync(lifecycle::Reading {
                     observed,
                     outputs,

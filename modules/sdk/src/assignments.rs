@@ -127,7 +127,8 @@ impl Dialect {
                 text.to_owned()
             }
             (Self::Shell | Self::MySql | Self::Php | Self::PhpFpm, _, Some(text)) => {
-                let (mut plain, mut characters) = (String::new(), text.chars().peekable());
+                let mut plain = String::new();
+                let mut characters = text.chars().peekable();
                 while let Some(c) = characters.next() {
                     plain.push(
                         characters
@@ -143,7 +144,8 @@ impl Dialect {
 
     /// Parses the lines of a file. Those that are no header or value are skipped.
     pub fn parse(self, lines: &[String]) -> Parsed {
-        let (mut parsed, mut index) = (Parsed::default(), 0);
+        let mut parsed = Parsed::default();
+        let mut index = 0;
         while let Some(line) = lines.get(index) {
             if let Some(section) = self.header(line.trim()) {
                 parsed.sections.push((index, section.to_owned()));
@@ -209,7 +211,8 @@ impl Dialect {
 
     /// Returns the offset of the comment in a part of a line, or its length.
     fn comment_offset(self, text: &str) -> usize {
-        let (mut quote, mut before) = (None, '=');
+        let mut quote = None;
+        let mut before = '=';
         let starts_comment = |c: char| {
             let is_start = match self {
                 Self::Ini => before.is_whitespace() && matches!(c, '#' | ';'),
@@ -305,7 +308,8 @@ fn is_comment(text: &str) -> bool {
 /// Returns the line and offset at which the word of a shell ends that starts at `start` in the
 /// first line.
 fn shell_word_end(lines: &[String], mut start: usize) -> (usize, usize) {
-    let (mut quote, mut depth) = (None, 0_usize);
+    let mut quote = None;
+    let mut depth = 0_usize;
     for (index, line) in lines.iter().enumerate() {
         let mut is_escaped = false;
         for (at, c) in line.char_indices().skip_while(|(at, _)| *at < start) {

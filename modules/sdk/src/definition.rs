@@ -503,10 +503,12 @@ impl TestedState {
         desired: &T::Desired,
         others: impl IntoIterator<Item = (&'static str, Value)>,
     ) -> DefinitionResult<Self> {
-        let (fields, attributes) = (json::value(desired)?, T::attributes());
-        let mut view = BTreeMap::from_iter(
-            attributes.iter().map(|attribute| (attribute.name(), fields[attribute.name()].clone())),
-        );
+        let fields = json::value(desired)?;
+        let attributes = T::attributes();
+        let mut view: BTreeMap<_, _> = attributes
+            .iter()
+            .map(|attribute| (attribute.name(), fields[attribute.name()].clone()))
+            .collect();
         for (name, value) in others {
             view.insert(name, value);
         }

@@ -198,7 +198,8 @@ impl Change {
         reason: impl Into<String>,
     ) -> NodeResult<Self> {
         let text = |value: Option<Value>| value.as_ref().map(json::canonical).transpose();
-        let (before, after) = (text(before)?, text(after)?);
+        let before = text(before)?;
+        let after = text(after)?;
         Ok(Self {
             attribute: attribute.into(),
             before,

@@ -476,7 +476,8 @@ impl Reader {
         text: &str,
         read: ReadText,
     ) -> NodeResult<Option<Vec<LocatedAssignment>>> {
-        let (mut all, mut has_main) = (Vec::new(), false);
+        let mut all = Vec::new();
+        let mut has_main = false;
         for file in self.files(path)? {
             let text = match if file == path { Some(text.to_owned()) } else { read(&file)? } {
                 None => self.read_link(&file, read)?,
@@ -571,10 +572,8 @@ impl Reader {
 
     /// Returns the same section and name for all values that replace each other.
     fn key(&self, assignment: &Assignment) -> (String, String) {
-        let (scope, name) = (
-            self.dialect.scope(&assignment.section),
-            self.dialect.key(assignment.name.trim_start_matches('-')),
-        );
+        let scope = self.dialect.scope(&assignment.section);
+        let name = self.dialect.key(assignment.name.trim_start_matches('-'));
         match (self.dialect, scope.as_str()) {
             (Dialect::MySql, "server" | "mariadb" | "mariadbd") => ("mysqld".to_owned(), name),
             (Dialect::Ssh, "host *" | MATCH_ALL) => (String::new(), name),
@@ -675,8 +674,10 @@ impl Reader {
                     self.key(other) == own_key || (own_key.0.is_empty() && is_unknown(other))
                 })?;
                 if is_unknown(&first.1) {
-                    let (program, name, file, line) =
-                        (self.program, &own.name, &first.0, first.1.lines.start + 1);
+                    let program = self.program;
+                    let name = &own.name;
+                    let file = &first.0;
+                    let line = first.1.lines.start + 1;
                     return Some(format!(
                         "{program} may take `{name}` from what `{file}` includes in line {line}; set it in an earlier file"
                     ));
@@ -687,7 +688,9 @@ impl Reader {
             }
             _ => rivals.next_back()?,
         };
-        let (name, program, line) = (&own.name, self.program, winner.lines.start + 1);
+        let name = &own.name;
+        let program = self.program;
+        let line = winner.lines.start + 1;
         (value(winner) != value(own)).then(|| {
             format!(
                 "{program} takes `{name}` from `{file}`, line {line}; change or remove that line"

@@ -164,7 +164,8 @@ impl Rules {
             text.as_deref().and_then(|text| json::parse::<Value>(text).ok()).unwrap_or_default()
         };
         changes.retain(|Change { attribute, before, after, .. }| {
-            let (before, after) = (value(before), value(after));
+            let before = value(before);
+            let after = value(after);
             let is_equal =
                 |name: &str, before, after| self.is_equal(name, before, after).unwrap_or(false);
             let mut keys = before

@@ -155,8 +155,8 @@ impl<T: StateType> ResourceType for T {
         let state = <T as StateType>::read(desired, context)?;
         let changes = differences::<T>(desired, &state)?;
         if changes.is_empty() {
-            let (observed, outputs) =
-                (Some(json::value(&state)?), T::current_outputs(desired, &state)?);
+            let observed = Some(json::value(&state)?);
+            let outputs = T::current_outputs(desired, &state)?;
             let validation =
                 T::rules().can_replace().then(|| T::validation(desired, &state)).flatten();
             return Ok(CheckResult::InSync(Reading {
@@ -174,7 +174,8 @@ impl<T: StateType> ResourceType for T {
         if let Some(reason) = T::obstacle(desired, &state) {
             return Ok(CheckResult::CannotPlan(reason));
         }
-        let (planned, validation) = (T::planned(desired, &state), T::validation(desired, &state));
+        let planned = T::planned(desired, &state);
+        let validation = T::validation(desired, &state);
         let action = T::action(desired, &state);
         let id_output = if action != Action::Create { T::rules().stable_id } else { None };
         let stable_id = match id_output {

@@ -169,7 +169,8 @@ impl TextFile<'_> {
     /// # Errors
     /// If it is no text file of at most [`MAX_BYTES`].
     pub fn read(&self) -> NodeResult<Option<String>> {
-        let (path, at) = (self.path, |message: String| unchanged(Diagnostic::at("path", message)));
+        let at = |message: String| unchanged(Diagnostic::at("path", message));
+        let path = self.path;
         let (object, Some(found)) = open(path)? else { return Ok(None) };
         if found.kind == Kind::Symlink {
             let target = object.destination().before_change(&format!("follow `{path}`"))?;
@@ -359,16 +360,20 @@ impl<T: TextFileType> StateType for T {
         };
         let desired = narrowed.as_ref().unwrap_or(desired);
         let revealed = reveal(desired)?;
-        let (desired, has_secret) = (revealed.as_ref().unwrap_or(desired), revealed.is_some());
+        let desired = revealed.as_ref().unwrap_or(desired);
+        let has_secret = revealed.is_some();
         if has_secret
             && let Err(error) = T::validate(desired)
             && let Some(diagnostic) = error.diagnostic()
         {
             return Err(unchanged(diagnostic.clone()));
         }
-        let (file, ownership) = (T::file(desired), T::ownership(desired));
-        let (text, path) = (file.read()?, file.path);
-        let (exists, text) = (text.is_some(), text.unwrap_or_default());
+        let file = T::file(desired);
+        let ownership = T::ownership(desired);
+        let text = file.read()?;
+        let path = file.path;
+        let exists = text.is_some();
+        let text = text.unwrap_or_default();
         let edited = match T::edit(desired, &text) {
             Err(_) if !exists && !file.create => None,
             edited => Some(edited.map_err(unchanged)?),
@@ -442,8 +447,8 @@ impl<T: TextFileType> StateType for T {
     }
 
     fn planned(desired: &T::Desired, state: &TextState) -> Vec<PlannedObject> {
-        let (path, mode) =
-            (T::file(desired).path.as_bytes(), T::ownership(desired).mode.map(Mode::bits));
+        let path = T::file(desired).path.as_bytes();
+        let mode = T::ownership(desired).mode.map(Mode::bits);
         let object = |text: &String| PlannedObject {
             path: path.to_vec(),
             kind: PlannedKind::File(Some(content(text))),
@@ -459,8 +464,9 @@ impl<T: TextFileType> StateType for T {
     }
 
     fn apply(desired: &T::Desired, state: &TextState, _context: &Context) -> NodeResult<Outcome> {
-        let (file, mut attributes, mut progress) =
-            (T::file(desired), T::ownership(desired).attributes()?, Progress::new());
+        let file = T::file(desired);
+        let mut attributes = T::ownership(desired).attributes()?;
+        let mut progress = Progress::new();
         attributes.mode = attributes.mode.or((state.has_secret && !state.exists).then_some(0o600));
         match state.edited.clone().filter(|text| *text != state.text) {
             Some(text) => file.write(&state.text, text, attributes, &mut progress)?,

@@ -121,7 +121,8 @@ fn split_roles<'t>(mut text: &'t str, before: &str, after: char) -> (Vec<&'t str
     let mut roles = Vec::new();
     while let Some(rest) = text.strip_prefix(before) {
         // The key of an instance is in quotes, and may contain anything.
-        let (mut is_quoted, mut is_escaped) = (false, false);
+        let mut is_quoted = false;
+        let mut is_escaped = false;
         let Some((role, rest)) = rest.split_once(|c| {
             is_quoted ^= c == '"' && !is_escaped;
             is_escaped = c == '\\' && !is_escaped;

@@ -42,7 +42,7 @@ fn with_ansible_tip(error: &clap::Error, text: String) -> String {
     };
     let paragraphs =
         text.split_inclusive("\n\n").filter(|paragraph| !paragraph.starts_with("  tip:"));
-    String::from_iter(paragraphs).replacen("\n\n", &format!("\n\n  tip: {tip}\n\n"), 1)
+    paragraphs.into_iter().collect::<String>().replacen("\n\n", &format!("\n\n  tip: {tip}\n\n"), 1)
 }
 
 /// Returns the error on one line, without the usage text that follows it.

@@ -128,7 +128,8 @@ fn header<'t>(line: &[Token<'t>]) -> BlockHeader<'t> {
 
 /// Returns the names before the last one, if dots separate them.
 fn path<'t>(tokens: &[Token<'t>]) -> Vec<&'t str> {
-    let (mut path, mut rest) = (Vec::new(), tokens);
+    let mut path = Vec::new();
+    let mut rest = tokens;
     while let [before @ .., dot] = rest
         && dot.text == "."
     {

@@ -63,10 +63,8 @@ fn check(
     documents: &Documents,
     drafts: &mut DraftChecker,
 ) -> Diagnostics {
-    let (name, text) = (
-        path.file_name().unwrap_or_default().to_string_lossy(),
-        documents.text(path).unwrap_or_default(),
-    );
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let text = documents.text(path).unwrap_or_default();
     if name.ends_with(".test.hcl") {
         return manifest_tests::read(&name, text).err().unwrap_or_default();
     }

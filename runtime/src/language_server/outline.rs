@@ -32,8 +32,10 @@ impl DeclaredName {
 
 /// Returns everything that a text declares.
 pub(super) fn outline(path: &Path, text: &str) -> Vec<DeclaredName> {
-    let (mut items, mut depth, mut line, mut block) =
-        (Vec::new(), 0_usize, Vec::<Token<'_>>::new(), "");
+    let mut items = Vec::new();
+    let mut depth = 0_usize;
+    let mut line = Vec::<Token<'_>>::new();
+    let mut block = "";
     let item = |kind: &str, name: &Token<'_>| DeclaredName {
         reference: [kind.to_owned(), unquoted(name.text).to_owned()],
         path: path.to_owned(),

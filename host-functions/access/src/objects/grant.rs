@@ -106,10 +106,11 @@ impl ObjectGrant {
         if self.denies(domain, name).is_some() {
             return false;
         }
-        let matches = |pattern: &NamePattern| match super::needs_exact_pattern(domain, name) {
-            true => pattern.as_str() == name,
-            // A volume that may be written may also be mounted read-only.
-            false => {
+        let matches = |pattern: &NamePattern| {
+            if super::needs_exact_pattern(domain, name) {
+                pattern.as_str() == name
+            } else {
+                // A volume that may be written may also be mounted read-only.
                 pattern.matches(name)
                     || (domain == Domain::Volume
                         && name.strip_suffix(":ro").is_some_and(|name| pattern.matches(name)))

@@ -202,7 +202,8 @@ impl ArgumentsPattern {
             Some((last, others)) if last == "**" => (others, true),
             _ => (arguments, false),
         };
-        let (own, theirs) = (self.elements.len(), arguments.len() + 1);
+        let own = self.elements.len();
+        let theirs = arguments.len() + 1;
         let words = [program].into_iter().chain(arguments.iter().map(String::as_str));
         (own >= theirs || self.rest)
             && (own <= theirs || rest)

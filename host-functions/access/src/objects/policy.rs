@@ -70,16 +70,18 @@ pub(crate) fn permit_command(
     }
     // Foreign modules must not run what they write, even if `**` allows the argument.
     let files = &context.permissions.grant.files;
-    let script = arguments
+    let mut script = arguments
         .iter()
         .skip(1)
         .flatten()
         .flat_map(|argument| words(argument))
         .chain(inputs.directory.as_deref());
-    let script = script
-        .filter(|_| matches!(verb, "run" | super::CHECK) && inputs.writes.is_empty())
-        .find(|word| names_written_file(files, inputs, word));
-    let script = if context.permissions.grant.builtin { None } else { script };
+    let is_unconfined = matches!(verb, "run" | super::CHECK) && inputs.writes.is_empty();
+    let script = if is_unconfined && !context.permissions.grant.builtin {
+        script.find(|word| names_written_file(files, inputs, word))
+    } else {
+        None
+    };
     let checked = match script {
         Some(script) => Err(Some(format!("the file `{script}`, which the module may write"))),
         None => objects.check_command(verb, arguments, inputs),

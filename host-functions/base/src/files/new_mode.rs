@@ -34,7 +34,9 @@ fn default_mode(resolved: &ResolvedPath) -> Result<Option<u32>, HostCallError> {
 /// by entries of a tag, permissions and an id. If there is a mask, it replaces the permissions of
 /// the group.
 fn access_list_mode(list: &[u8]) -> Option<u32> {
-    let (mut mode, mut group, mut mask) = (0, 0, None);
+    let mut mode = 0;
+    let mut group = 0;
+    let mut mask = None;
     for entry in list.get(4..)?.chunks_exact(8) {
         let bits = u32::from(entry[2] & 7);
         match u16::from_le_bytes([entry[0], entry[1]]) {

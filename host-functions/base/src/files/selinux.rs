@@ -133,13 +133,12 @@ fn look_up(class: &str, paths: &[Vec<u8>]) -> Result<Vec<Vec<u8>>, HostCallError
         io::ErrorKind::NotFound => HostCallError::Other("SELinux is on, and `matchpathcon` is missing; install `selinux-utils` or `libselinux-utils`".to_owned()),
         _ => HostCallError::Other(format!("cannot run `matchpathcon`: {error}")),
     })?;
-    let labels = Vec::from_iter(
-        output
-            .stdout
-            .trim_ascii_end()
-            .split(|byte| *byte == b'\n')
-            .map(|line| [line, b"\0"].concat()),
-    );
+    let labels: Vec<_> = output
+        .stdout
+        .trim_ascii_end()
+        .split(|byte| *byte == b'\n')
+        .map(|line| [line, b"\0"].concat())
+        .collect();
     if !output.status.success() || labels.len() != paths.len() {
         return Err(HostCallError::Other(with_output(
             "`matchpathcon` cannot tell the SELinux label",

@@ -124,7 +124,8 @@ fn wait_for_exit(
     host: BorrowedFd<'_>,
     deadline: Instant,
 ) -> WatchOutcome {
-    let (mut deadline, mut listens) = (deadline, PollFlags::IN);
+    let mut deadline = deadline;
+    let mut listens = PollFlags::IN;
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
         let watched = [
@@ -138,8 +139,8 @@ fn wait_for_exit(
             }
             // The program leads its own process group.
             let _ = kill_process_group(child.0, Signal::TERM);
-            (deadline, listens) =
-                (deadline.min(Instant::now() + SIGTERM_GRACE), PollFlags::empty());
+            deadline = deadline.min(Instant::now() + SIGTERM_GRACE);
+            listens = PollFlags::empty();
         }
         if child_ended {
             return WatchOutcome::Ended;

@@ -76,9 +76,12 @@ pub(super) fn launch(
         // See `own_root::enter` for containers that forbid namespaces.
         (None, Some(_)) => unshare_pid_namespace().is_ok(),
     };
-    let child = fork_and_run(|| match has_namespace {
-        true => run_init(spec, ends, sandbox),
-        false => exec_program(spec, ends, StartLocation::CurrentRoot),
+    let child = fork_and_run(|| {
+        if has_namespace {
+            run_init(spec, ends, sandbox)
+        } else {
+            exec_program(spec, ends, StartLocation::CurrentRoot)
+        }
     })?;
     let handle = pidfd_open(child, PidfdFlags::empty())
         .map_err(|errno| HelperError::other("watching the program", errno))?;
@@ -305,7 +308,8 @@ fn join_group(spec: &ProcessSpec) -> Result<(), HelperError> {
 fn become_user(identity: Option<&ProcessCredentials>) -> Result<(), HelperError> {
     let Some(ProcessCredentials { user, group, groups }) = identity else { return Ok(()) };
     let groups: Vec<_> = groups.iter().map(|group| nix::unistd::Gid::from_raw(*group)).collect();
-    let (user, group) = (nix::unistd::Uid::from_raw(*user), nix::unistd::Gid::from_raw(*group));
+    let user = nix::unistd::Uid::from_raw(*user);
+    let group = nix::unistd::Gid::from_raw(*group);
     // The user comes last, because only root may change the groups.
     nix::unistd::setgroups(&groups)
         .and_then(|()| nix::unistd::setresgid(group, group, group))

@@ -67,9 +67,10 @@ impl Serialize for SensitiveBytes {
 impl<'de> Deserialize<'de> for SensitiveBytes {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         // JSON has a list of numbers, from which no bytes can be borrowed.
-        match deserializer.is_human_readable() {
-            true => Vec::deserialize(deserializer),
-            false => <&[u8]>::deserialize(deserializer).map(Vec::from),
+        if deserializer.is_human_readable() {
+            Vec::deserialize(deserializer)
+        } else {
+            <&[u8]>::deserialize(deserializer).map(Vec::from)
         }
         .map(Self::new)
     }

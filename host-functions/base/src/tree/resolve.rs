@@ -393,7 +393,8 @@ impl<'r> Walk<'r> {
     ///
     /// Fails if one is `..`. The result would return to parts that exist, and these may be links that nobody has followed.
     fn append_remaining(&mut self, mut path: Vec<u8>) -> Result<Vec<u8>, HostCallError> {
-        let (end, turns_back) = (path.clone(), self.rest.iter().any(|part| part == b".."));
+        let end = path.clone();
+        let turns_back = self.rest.iter().any(|part| part == b"..");
         while let Some(part) = self.rest.pop() {
             path = lexical_target(&path, &part);
             self.visited.push(path.clone());

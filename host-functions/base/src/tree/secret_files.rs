@@ -129,7 +129,8 @@ impl SecretFiles {
 
     /// Saves the marks through `save` from now on. `saved` are those that it has stored last.
     pub fn save_with(&self, saved: &[SecretFile], save: SaveSecretFiles) -> io::Result<()> {
-        let (save, current) = (self.save.get_or_init(|| save), marks_to_save(&self.marks()));
+        let save = self.save.get_or_init(|| save);
+        let current = marks_to_save(&self.marks());
         if current == saved { Ok(()) } else { save(&current) }
     }
 

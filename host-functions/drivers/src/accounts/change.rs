@@ -78,9 +78,10 @@ impl NewUser {
             shell.as_deref(),
         )?;
         check_names(groups)?;
-        match *make_home && home.is_none() {
-            true => Err(HostCallError::invalid("`home` is required to create a home directory")),
-            false => Ok(()),
+        if *make_home && home.is_none() {
+            Err(HostCallError::invalid("`home` is required to create a home directory"))
+        } else {
+            Ok(())
         }
     }
 }

@@ -89,7 +89,8 @@ pub fn group(root: &Root, name: &str) -> Result<Option<Group>, HostCallError> {
         .map(|(.., members)| members)
         .chain(fields_of_account(&shadow, name).and_then(|fields| fields.get(3).copied()))
         .collect();
-    let (members, mut hidden_members) = (parse_names(members), parse_names(&lists.join(&b',')));
+    let members = parse_names(members);
+    let mut hidden_members = parse_names(&lists.join(&b','));
     hidden_members.retain(|name| members.binary_search(name).is_err());
     Ok(Some(Group { id, members, hidden_members, local: true }))
 }
@@ -158,14 +159,17 @@ fn groups(content: &[u8]) -> impl Iterator<Item = (&[u8], u32, &[u8])> {
 
 /// Parses user ID and primary group ID from the fields of a user's line. Returns the fields too.
 fn user_fields(fields: Vec<&[u8]>) -> Option<(u32, u32, Vec<&[u8]>)> {
-    let (id, group) = (parse_id(fields.get(2)?)?, parse_id(fields.get(3)?)?);
+    let id = parse_id(fields.get(2)?)?;
+    let group = parse_id(fields.get(3)?)?;
     Some((id, group, fields))
 }
 
 /// Parses name, ID and members from a line of the group file.
 fn group_fields(line: &[u8]) -> Option<(&[u8], u32, &[u8])> {
     let mut fields = line.split(|byte| *byte == b':');
-    let (name, _password, id) = (fields.next()?, fields.next()?, parse_id(fields.next()?)?);
+    let name = fields.next()?;
+    let _password = fields.next()?;
+    let id = parse_id(fields.next()?)?;
     Some((name, id, fields.next().unwrap_or_default()))
 }
 

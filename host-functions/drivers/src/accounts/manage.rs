@@ -145,11 +145,14 @@ impl Accounts {
     ) -> Result<(), HostCallError> {
         for group in groups {
             let is_there = match group.parse() {
-                Ok(id) if is_digits(group) => match root.is_system() {
-                    true => nix::unistd::Group::from_gid(nix::unistd::Gid::from_raw(id))
-                        .is_ok_and(|group| group.is_some()),
-                    false => files::group_with_id(root, id)?.is_some(),
-                },
+                Ok(id) if is_digits(group) => {
+                    if root.is_system() {
+                        nix::unistd::Group::from_gid(nix::unistd::Gid::from_raw(id))
+                            .is_ok_and(|group| group.is_some())
+                    } else {
+                        files::group_with_id(root, id)?.is_some()
+                    }
+                }
                 _ => self.find(root, AccountKind::Group, group)?.is_some(),
             };
             if !is_there {

@@ -43,7 +43,8 @@ fn parse_memberships(passwd: &[u8], group: &[u8], user: u32) -> Option<Membershi
     let account = lines(passwd)
         .into_iter()
         .find(|fields| fields.get(2).and_then(|id| parse_id(id)) == Some(user))?;
-    let (name, primary) = (account.first()?, parse_id(account.get(3)?)?);
+    let name = account.first()?;
+    let primary = parse_id(account.get(3)?)?;
     let lists_user = |members: &[u8]| {
         members.split(|byte| *byte == b',').any(|member| member == name.as_slice())
     };

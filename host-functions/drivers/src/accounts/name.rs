@@ -42,14 +42,14 @@ pub fn check_name(name: &str) -> Result<(), HostCallError> {
 
 /// Checks a group, which is either a name that [`check_name`] accepts or an ID in digits.
 pub(crate) fn check_group(group: &str) -> Result<(), HostCallError> {
-    match is_digits(group) {
-        true => match group.parse().is_ok_and(|id: u32| id <= MAX_ID && id.to_string() == group) {
-            true => Ok(()),
-            false => {
-                Err(HostCallError::invalid(format!("invalid group id `{}`", truncate(group, 20))))
-            }
-        },
-        false => check_name(group),
+    if is_digits(group) {
+        if group.parse().is_ok_and(|id: u32| id <= MAX_ID && id.to_string() == group) {
+            Ok(())
+        } else {
+            Err(HostCallError::invalid(format!("invalid group id `{}`", truncate(group, 20))))
+        }
+    } else {
+        check_name(group)
     }
 }
 

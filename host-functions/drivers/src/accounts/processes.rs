@@ -143,7 +143,8 @@ impl Person {
     }
 
     fn select(&self, processes: &[Process]) -> PersonProcesses {
-        let (mut found, slice) = (PersonProcesses::default(), self.slice());
+        let mut found = PersonProcesses::default();
+        let slice = self.slice();
         let mut count = None;
         // A root shell from `sudo` is known by its parent, which may come later in the list.
         while count.replace(found.own.len()) != Some(found.own.len()) {
@@ -200,7 +201,8 @@ impl Person {
 /// Signals all that the user may signal. The calling thread loses its rights for good.
 fn signal_all_as(user: u32, signal: Signal) -> std::io::Result<()> {
     // With the user's real id, the user could kill this process in turn.
-    let (unused, none) = (Uid::from_raw(UNUSED_ID), CapabilitySet::empty());
+    let unused = Uid::from_raw(UNUSED_ID);
+    let none = CapabilitySet::empty();
     set_thread_res_uid(unused, Uid::from_raw(user), unused)?;
     set_capabilities(None, CapabilitySets { effective: none, permitted: none, inheritable: none })?;
     Ok(kill(Pid::from_raw(-1), signal)?)
@@ -231,7 +233,8 @@ mod tests {
 
     #[test]
     fn control_group_decides_whose_process_it_is() {
-        let person = Person { id: 1000, subordinate_ids: Vec::from_iter(Some(100_000..165_536)) };
+        let person =
+            Person { id: 1000, subordinate_ids: Some(100_000..165_536).into_iter().collect() };
         for (user, login, group, is_own, is_named) in [
             (1000, None, "/", true, false),
             (1000, None, "/system.slice/cron.service", true, false),

@@ -58,7 +58,8 @@ fn unpack_here(archive: File, reserve: u64) -> io::Result<()> {
     archive.set_preserve_permissions(true);
     archive.set_preserve_ownerships(true);
     // A name can be as long as its header, so only its hash is kept.
-    let (hasher, mut unpacked) = (RandomState::new(), HashSet::new());
+    let hasher = RandomState::new();
+    let mut unpacked = HashSet::new();
     for (number, member) in archive.entries()?.enumerate() {
         let mut member = member?;
         // The directories above a member take space too, so it is measured and not counted.
@@ -70,8 +71,8 @@ fn unpack_here(archive: File, reserve: u64) -> io::Result<()> {
         }
         budget.set(member.size() + MAX_HEADER_BYTES);
         let path = Path::new("/").join(member.path()?);
-        let (name, kind) =
-            (path.file_name().unwrap_or_default().to_string_lossy(), member.header().entry_type());
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let kind = member.header().entry_type();
         if name == OPAQUE_NAME {
             let entries = fs::read_dir(path.with_file_name("")).into_iter().flatten().flatten();
             entries

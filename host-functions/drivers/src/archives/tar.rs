@@ -40,7 +40,8 @@ pub fn read<R: Read>(
         let mut entry = entry.map_err(|error| meter.read_error(error))?;
         meter.begin_content();
         let Some(kind) = kind_of(&entry) else { continue };
-        let (name, size) = (entry.path_bytes().into_owned(), entry.size());
+        let name = entry.path_bytes().into_owned();
+        let size = entry.size();
         let mode = entry.header().mode().map_err(|error| meter.read_error(error))?;
         let mut member =
             ArchiveEntry { name, kind, mode, content: MemberContent::new(&mut entry, meter) };

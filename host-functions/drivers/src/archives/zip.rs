@@ -86,7 +86,8 @@ fn members(
     buffer: &mut [u8],
     meter: &Meter,
 ) -> Result<Vec<ZipMember>, HostCallError> {
-    let (mut members, mut names) = (Vec::new(), 0);
+    let mut members = Vec::new();
+    let mut names = 0;
     let mut entries = archive.entries(buffer);
     while let Some(entry) = entries.next_entry().map_err(|error| meter.read_error(error))? {
         names += entry.file_path().len();
@@ -109,8 +110,9 @@ fn members(
             () if mode.is_symlink() => EntryKind::Symlink(Vec::new()),
             () => EntryKind::File,
         };
-        let (method, offset, wayfinder) =
-            (entry.compression_method(), entry.local_header_offset(), entry.wayfinder());
+        let method = entry.compression_method();
+        let offset = entry.local_header_offset();
+        let wayfinder = entry.wayfinder();
         members.push(ZipMember { name, mode: mode.permissions(), kind, method, offset, wayfinder });
     }
     if members.len() as u64 != archive.entries_hint() {
@@ -186,7 +188,8 @@ impl ReaderAt for BlockReader<'_> {
         if offset >= self.size {
             return Ok(0);
         }
-        let (number, start) = (offset / CHUNK_BYTES as u64, (offset % CHUNK_BYTES as u64) as usize);
+        let number = offset / CHUNK_BYTES as u64;
+        let start = (offset % CHUNK_BYTES as u64) as usize;
         let copy = |blocks: &VecDeque<(u64, Vec<u8>)>, buffer: &mut [u8]| {
             let (_, block) = blocks.iter().find(|(found, _)| *found == number)?;
             let bytes = block.get(start..)?;

@@ -65,7 +65,9 @@ impl EngineApi<'_> {
         name: &str,
         request: &CreateRequest,
     ) -> Result<(), HostCallError> {
-        let (body, mut file, mut exported) = (&request.body, String::new(), Vec::new());
+        let body = &request.body;
+        let mut file = String::new();
+        let mut exported = Vec::new();
         for variable in items(&body["Env"]).map(text) {
             // A file of variables cannot hold a line break. The client looks up a name without a value in its own environment.
             let multiline =

@@ -106,9 +106,11 @@ impl EngineApi<'_> {
                         .split_once('=')
                         .is_some_and(|(name, _)| settings.environment.contains(name))
                 };
-                let variables = Vec::from_iter(
-                    items(&reported["Config"]["Env"]).map(text).filter(is_given).map(str::to_owned),
-                );
+                let variables: Vec<_> = items(&reported["Config"]["Env"])
+                    .map(text)
+                    .filter(is_given)
+                    .map(str::to_owned)
+                    .collect();
                 CreateRequest::new(&settings, &variables, Some(&inspection))
             }
         };
@@ -443,19 +445,21 @@ impl EngineApi<'_> {
 
     /// Runs the health check now. The engine would wait for its interval, by default 30 seconds.
     fn is_healthy(&self, container: &Value) -> Result<bool, HostCallError> {
-        let command =
-            match &Vec::from_iter(items(&container["Config"]["Healthcheck"]["Test"]).map(text))[..]
-            {
-                ["CMD-SHELL", script @ ..] => json!(["/bin/sh", "-c", script.join(" ")]),
-                ["CMD", command @ ..] => json!(command),
-                _ => return Ok(true),
-            };
+        let command = match &items(&container["Config"]["Healthcheck"]["Test"])
+            .map(text)
+            .collect::<Vec<_>>()[..]
+        {
+            ["CMD-SHELL", script @ ..] => json!(["/bin/sh", "-c", script.join(" ")]),
+            ["CMD", command @ ..] => json!(command),
+            _ => return Ok(true),
+        };
         let session = self.send(
             "POST",
             &format!("/containers/{}/exec", text(&container["Id"])),
             &json!({ "Cmd": command }),
         )?;
-        let (path, start) = (format!("/exec/{}", text(&session["Id"])), Instant::now());
+        let path = format!("/exec/{}", text(&session["Id"]));
+        let start = Instant::now();
         self.send("POST", &format!("{path}/start"), &json!({ "Detach": true }))?;
         while start.elapsed() < HEALTH_CHECK_TIMEOUT {
             self.pause(POLL_INTERVAL)?;
@@ -478,8 +482,10 @@ impl EngineApi<'_> {
     ) -> Result<Option<String>, HostCallError> {
         let read = || self.container(name)?.ok_or(HostCallError::NotFound);
         let restarts = |container: &Value| container["RestartCount"].as_u64().unwrap_or_default();
-        let (start, mut before) = (Instant::now(), read()?);
-        let (last_restart, mut good_since) = (restarts(&before) + MAX_RESTARTS, start);
+        let start = Instant::now();
+        let mut before = read()?;
+        let last_restart = restarts(&before) + MAX_RESTARTS;
+        let mut good_since = start;
         let address =
             if name.ends_with(&stand_in("")) { STAND_IN_ADDRESS } else { Ipv4Addr::LOCALHOST };
         loop {
@@ -523,7 +529,8 @@ impl EngineApi<'_> {
             &Value::Null,
         )?;
         // Without a terminal, each piece of output follows the number of its stream, and its length.
-        let (mut rest, mut log) = (&stream[..], Vec::new());
+        let mut rest = &stream[..];
+        let mut log = Vec::new();
         while let Some(([0..=2, 0, 0, 0, length @ ..], after)) = rest.split_first_chunk::<8>() {
             let (piece, after) =
                 after.split_at(after.len().min(u32::from_be_bytes(*length) as usize));

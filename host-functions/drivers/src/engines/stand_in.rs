@@ -267,10 +267,8 @@ impl EngineApi<'_> {
     fn drain(&self, name: &str, address: Ipv4Addr, port: u16) -> Result<(), HostCallError> {
         let stop_timeout =
             self.container(name)?.and_then(|container| container["Config"]["StopTimeout"].as_u64());
-        let (start, limit) = (
-            Instant::now(),
-            Duration::from_secs(stop_timeout.unwrap_or_default().max(DRAIN_SECONDS)),
-        );
+        let start = Instant::now();
+        let limit = Duration::from_secs(stop_timeout.unwrap_or_default().max(DRAIN_SECONDS));
         let mut idle_looks = 0;
         // The kernel's list can miss a connection while it changes, and the proxy may be about to connect.
         while idle_looks < 4 && start.elapsed() < limit {

@@ -156,9 +156,14 @@ fn fact_name(file: &[u8]) -> Result<(&str, FactFormat), String> {
     };
     let begins = stem.starts_with(|first: char| first.is_ascii_lowercase());
     let is_part = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
-    match begins && stem.bytes().all(is_part) && stem.len() <= 63 && ending.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-        true => Ok((stem, format)),
-        false => Err("invalid name: expected 1 to 63 lower-case letters, digits and `_`, starting with a letter".to_owned()),
+    if begins
+        && stem.bytes().all(is_part)
+        && stem.len() <= 63
+        && ending.bytes().all(|byte| byte.is_ascii_alphanumeric())
+    {
+        Ok((stem, format))
+    } else {
+        Err("invalid name: expected 1 to 63 lower-case letters, digits and `_`, starting with a letter".to_owned())
     }
 }
 
@@ -210,11 +215,10 @@ fn read(file: TrustedFile) -> Result<Vec<u8>, FactFileError> {
         &mut content,
     );
     read.map_err(|error| FactFileError::Call(HostCallError::Other(error.kind().to_string())))?;
-    match content.len() as u64 > MAX_FILE_BYTES {
-        true => Err(FactFileError::Invalid(format!(
-            "the file exceeds the limit of {MAX_FILE_BYTES} bytes"
-        ))),
-        false => Ok(content),
+    if content.len() as u64 > MAX_FILE_BYTES {
+        Err(FactFileError::Invalid(format!("the file exceeds the limit of {MAX_FILE_BYTES} bytes")))
+    } else {
+        Ok(content)
     }
 }
 
@@ -251,11 +255,12 @@ fn check(value: &Json, depth: usize) -> Result<(), String> {
     if depth > MAX_DEPTH {
         return Err(format!("lists and maps are nested more than {MAX_DEPTH} levels deep"));
     }
-    let plain = |text: &str| match text
-        .contains(|c: char| needs_escape(c) && !matches!(c, '\n' | '\t' | '\r'))
-    {
-        true => Err("a text contains control characters or other invisible characters".to_owned()),
-        false => Ok(()),
+    let plain = |text: &str| {
+        if text.contains(|c: char| needs_escape(c) && !matches!(c, '\n' | '\t' | '\r')) {
+            Err("a text contains control characters or other invisible characters".to_owned())
+        } else {
+            Ok(())
+        }
     };
     match value {
         Json::Null | Json::Bool(_) => Ok(()),

@@ -30,9 +30,10 @@ pub(super) fn gather(root: &Root) -> Option<Json> {
     let system = detect_init_system(root);
     let is_image = system.is_none() && (!root.is_system() || host_base::container::is_bare());
     // The package of systemd may come in the same run.
-    Some(match is_image && !exists(root, "/etc/alpine-release") {
-        true => json!({ "system": system, "at_boot": "systemd" }),
-        false => json!({ "system": system }),
+    Some(if is_image && !exists(root, "/etc/alpine-release") {
+        json!({ "system": system, "at_boot": "systemd" })
+    } else {
+        json!({ "system": system })
     })
 }
 

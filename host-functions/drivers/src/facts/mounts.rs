@@ -58,10 +58,12 @@ fn parse(content: &str) -> BTreeMap<Vec<u8>, Mount> {
 fn parse_mount(line: &str) -> Option<(Vec<u8>, Mount)> {
     let (before, after) = line.split_once(" - ")?;
     let mut before = before.split(' ').skip(4);
-    let (path, options) = (before.next()?, before.next()?);
+    let path = before.next()?;
+    let options = before.next()?;
     let mut after = after.split(' ');
     let text = |field: &str| escape_bytes(&unescape(field));
-    let (kind, source) = (text(after.next()?), text(after.next()?));
+    let kind = text(after.next()?);
+    let source = text(after.next()?);
     // Those of other file systems may name accounts and paths.
     let own = if kind == "tmpfs" { after.next() } else { None };
     let own = own.into_iter().flat_map(|own| own.split(',')).filter(|option| option.contains('='));

@@ -40,11 +40,11 @@ pub fn run(
         _ => OpenrcError::System { failed_step: "running a program of OpenRC", source },
     })?;
     let text = String::from_utf8_lossy(&stderr[stderr.len().saturating_sub(MAX_STDERR_BYTES)..]);
-    let lines = Vec::from_iter(
-        text.lines()
-            .map(|line| line.trim().trim_start_matches("* "))
-            .filter(|line| !line.is_empty()),
-    );
+    let lines: Vec<_> = text
+        .lines()
+        .map(|line| line.trim().trim_start_matches("* "))
+        .filter(|line| !line.is_empty())
+        .collect();
     Ok((!status.success())
         .then(|| if lines.is_empty() { status.to_string() } else { lines.join("; ") }))
 }

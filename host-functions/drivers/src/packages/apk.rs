@@ -268,7 +268,8 @@ fn parse_database(text: &str) -> PackageTable {
 /// as a source, and is ignored.
 fn parse_policy(text: &str) -> BTreeMap<String, PackageOffer> {
     let mut offers: BTreeMap<String, PackageOffer> = BTreeMap::new();
-    let (mut package, mut version) = (None, None);
+    let mut package = None;
+    let mut version = None;
     for line in text.lines() {
         if let Some(name) = line.strip_suffix(" policy:") {
             package = Some(name.to_owned());

@@ -88,7 +88,8 @@ impl BatchTicket {
     /// Returns true if both can run in one transaction. Does not check for packages that both
     /// name.
     fn can_combine_with(&self, other: &Self) -> bool {
-        let (a, b) = (&self.transaction, &other.transaction);
+        let a = &self.transaction;
+        let b = &other.transaction;
         self.manager == other.manager
             && a.release == b.release
             && (a.configuration_files, a.change_held, a.recommends, a.start_services)

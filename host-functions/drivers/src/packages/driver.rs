@@ -210,11 +210,12 @@ fn newer_candidates(
     };
     let subject =
         |package: &Package| PackageName { name: package.name.clone(), architecture: None };
-    let mut subjects = Vec::from_iter(table.packages().filter(may_change).map(subject));
+    let mut subjects: Vec<_> = table.packages().filter(may_change).map(subject).collect();
     subjects.dedup();
     let offers = manager.driver().offers(tools, &subjects)?;
     let upgrades = subjects.into_iter().zip(offers).filter_map(|(subject, offer)| {
-        let (installed, candidate) = (table.find(manager, &subject)?, offer.candidate?);
+        let installed = table.find(manager, &subject)?;
+        let candidate = offer.candidate?;
         let is_newer = manager.compare(&candidate, &installed.version).is_gt();
         is_newer.then_some(PackageChange { subject, verb: PackageVerb::Upgrade, version: None })
     });

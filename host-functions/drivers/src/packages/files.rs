@@ -89,7 +89,9 @@ fn copy(
         HostCallError::Other(format!("copying a package file: {}", error.kind()))
     };
     let mut content = assets.open(digest).map_err(failed)?.take(MAX_PACKAGE_BYTES + 1);
-    let (mut hasher, mut size, mut block) = (Sha256::new(), 0, vec![0; 256 * 1024]);
+    let mut hasher = Sha256::new();
+    let mut size = 0;
+    let mut block = vec![0; 256 * 1024];
     loop {
         host_base::error::check_deadline(deadline)?;
         let read = content.read(&mut block).map_err(failed)?;

@@ -34,7 +34,7 @@ pub fn compare_versions(manager: PackageManager) -> AccessRequest {
 /// A change of a held package also needs the permission to unhold it.
 pub fn apply(transaction: &Transaction) -> AccessRequest {
     let changes = &transaction.changes;
-    let held = changes.iter().filter(|_| transaction.change_held);
+    let held = if transaction.change_held { changes.iter() } else { [].iter() };
     AccessRequest::new("packages.apply", Operation::Change, crate::packages::changes(changes))
         .needs_all(changes.iter().flat_map(change_permissions))
         .needs_all(
@@ -77,7 +77,8 @@ pub fn upgrade_all(autoremove: bool) -> AccessRequest {
 }
 
 fn change_permissions(change: &PackageChange) -> impl Iterator<Item = Permission> {
-    let (verb, name) = (change.verb.as_str(), change.subject.name.clone());
+    let verb = change.verb.as_str();
+    let name = change.subject.name.clone();
     let version = change.version.clone();
     let version = change.verb.installs().then(|| Permission::PackageVersion {
         verb,

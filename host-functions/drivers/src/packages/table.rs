@@ -95,7 +95,8 @@ impl PackageTable {
     /// Returns the packages whose installed versions differ between `self` and `after`, sorted by
     /// name.
     pub fn changes(&self, after: &Self, transaction: &Transaction) -> Vec<Changed> {
-        let (before, after) = (self.installed(), after.installed());
+        let before = self.installed();
+        let after = after.installed();
         let keys: std::collections::BTreeSet<_> =
             before.keys().chain(after.keys()).copied().collect();
         let differing = keys.into_iter().filter(|key| before.get(key) != after.get(key));
@@ -123,8 +124,9 @@ mod tests {
     use super::*;
 
     fn package(name: &str, architecture: &str, version: &str) -> Package {
-        let (name, architecture, version) =
-            (name.to_owned(), architecture.to_owned(), version.to_owned());
+        let name = name.to_owned();
+        let architecture = architecture.to_owned();
+        let version = version.to_owned();
         Package {
             name,
             architecture,

@@ -37,7 +37,8 @@ pub fn apply(
     work: &TransactionJob<'_>,
     permit: &mut AuthorizeExtraSteps<'_>,
 ) -> Result<Vec<Changed>, HostCallError> {
-    let (manager, transaction) = (work.manager, work.transaction);
+    let manager = work.manager;
+    let transaction = work.transaction;
     let driver = manager.driver();
     if transaction.configuration_files == ConfigurationFiles::Replace
         && !driver.replaces_configuration()
@@ -92,11 +93,10 @@ pub fn upgrade(
         table.find(work.manager, subject).is_some_and(|package| package.automatic)
     };
     let subjects = work.transaction.subjects_with(PackageVerb::Upgrade);
-    let unmarked = Vec::from_iter(
-        subjects
-            .filter(|subject| is_automatic(&before, *subject) && !is_automatic(&after, *subject))
-            .cloned(),
-    );
+    let unmarked: Vec<_> = subjects
+        .filter(|subject| is_automatic(&before, *subject) && !is_automatic(&after, *subject))
+        .cloned()
+        .collect();
     if !unmarked.is_empty() {
         work.manager.driver().mark_automatic(tools, &unmarked)?;
     }
@@ -119,7 +119,8 @@ fn make(
     permit: &mut AuthorizeExtraSteps<'_>,
     before: &PackageTable,
 ) -> Result<PackageTable, HostCallError> {
-    let (manager, transaction) = (work.manager, work.transaction);
+    let manager = work.manager;
+    let transaction = work.transaction;
     let driver = manager.driver();
     check_preconditions(manager, transaction, before)?;
     let steps = simulate(driver, tools, work, before).map_err(simulation_error)?;
@@ -179,7 +180,8 @@ pub fn is_done(
     if change.verb != PackageVerb::Upgrade || change.version.is_some() {
         return is_in_place(manager, change, after);
     }
-    let (old, new) = (before.find(manager, &change.subject), after.find(manager, &change.subject));
+    let old = before.find(manager, &change.subject);
+    let new = after.find(manager, &change.subject);
     let new = new.filter(|package| package.state == PackageState::Installed);
     new.is_some_and(|new| old.is_none_or(|old| manager.compare(&new.version, &old.version).is_gt()))
 }

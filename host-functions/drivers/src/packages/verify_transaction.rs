@@ -290,7 +290,8 @@ mod tests {
     use crate::packages::{ConfigurationFiles, Package, PackageName};
 
     fn package(name: &str, version: &str, held: bool) -> Package {
-        let (name, version) = (name.to_owned(), version.to_owned());
+        let name = name.to_owned();
+        let version = version.to_owned();
         Package {
             name,
             architecture: "all".into(),

@@ -86,8 +86,8 @@ impl Survey<'_> {
         for path in [&path, &real_path] {
             (self.check_path)(path, FileType::from_raw_mode(stat.st_mode).is_dir())?;
         }
-        let (mut is_public, mut special_parents) =
-            (stat.st_mode & 0o044 == 0o044 && !self.has_access_list(&path), Vec::new());
+        let mut is_public = stat.st_mode & 0o044 == 0o044 && !self.has_access_list(&path);
+        let mut special_parents = Vec::new();
         for (end, _) in format!("{real}/").match_indices('/').filter(|(end, _)| *end > 1) {
             let (directory, stat, _) = self.entry(&real[..end])?.ok_or(HostCallError::NotFound)?;
             let is_open = stat.st_mode & 0o011 == 0o011;
@@ -128,19 +128,21 @@ impl Survey<'_> {
         directories: &[String],
         found: &mut Listing<File>,
     ) -> Result<(), HostCallError> {
-        let (records, users) = (self.records()?, all_users(self.root())?);
+        let records = self.records()?;
+        let users = all_users(self.root())?;
         if !records.knows_content {
             found
                 .gaps
                 .push("edited and deleted files of packages: only dpkg is asked for them".into());
         }
         let in_homes = |directory: &String| {
-            Vec::from_iter(
-                users.iter().map(|(.., home)| directory.replace('~', home.trim_end_matches('/'))),
-            )
+            users
+                .iter()
+                .map(|(.., home)| directory.replace('~', home.trim_end_matches('/')))
+                .collect::<Vec<_>>()
         };
         for directory in
-            std::collections::BTreeSet::from_iter(directories.iter().flat_map(in_homes))
+            directories.iter().flat_map(in_homes).collect::<std::collections::BTreeSet<_>>()
         {
             let mut entries = Vec::new();
             match directory.strip_suffix("/*") {
@@ -177,7 +179,8 @@ impl Survey<'_> {
 
     /// Adds the changed objects at and beneath `path` to `entries`, and the large directories to `found`.
     fn walk(&self, path: &str, entries: &mut Vec<Entry>, found: &mut Listing<File>) {
-        let (first_entry, first_tree) = (entries.len(), found.items.len());
+        let first_entry = entries.len();
+        let first_tree = found.items.len();
         for name in found.or_gap(path, self.visit(path, entries)).unwrap_or_default() {
             self.walk(&format!("{path}/{name}"), entries, found);
         }

@@ -209,10 +209,10 @@ impl Survey<'_> {
         found: &mut Listing<Group>,
     ) -> Result<(), HostCallError> {
         let read = |path| read_text(self.root(), path, MAX_ACCOUNT_FILE_BYTES);
-        let (master, users) =
-            (read("/usr/share/base-passwd/group.master")?, all_users(self.root())?);
+        let master = read("/usr/share/base-passwd/group.master")?;
+        let users = all_users(self.root())?;
         for line in read("/etc/group")?.lines() {
-            let [name, _, id, ..] = Vec::from_iter(line.split(':'))[..] else { continue };
+            let [name, _, id, ..] = line.split(':').collect::<Vec<_>>()[..] else { continue };
             let Ok(id) = id.parse() else { continue };
             let is_explained = || {
                 master.lines().any(|line| line.split(':').next() == Some(name))

@@ -57,7 +57,8 @@ fn settings(text: &str) -> impl Iterator<Item = &str> {
 
 impl PackageRecords {
     pub(super) fn read(manager: PackageManager, tools: &dyn Tools) -> Result<Self, HostCallError> {
-        let (mut records, root) = (Self::default(), tools.root());
+        let mut records = Self::default();
+        let root = tools.root();
         if manager == PackageManager::Apt {
             records.read_dpkg(root)?;
         } else {
@@ -117,7 +118,7 @@ impl PackageRecords {
             self.paths.insert(path.to_owned(), Some(digest.to_owned()));
         }
         let sites = DEFAULT_SITES.iter().filter(|(file, _)| self.expected.contains(*file));
-        let mut links = Vec::from_iter(sites.map(|(_, link)| (*link).to_owned()));
+        let mut links: Vec<_> = sites.map(|(_, link)| (*link).to_owned()).collect();
         for entry in names_in(root, ENABLED_UNITS)? {
             let units = names_in(root, &format!("{ENABLED_UNITS}/{entry}"))?;
             links.extend(units.iter().map(|unit| format!("/etc/systemd/system/{entry}/{unit}")));
@@ -153,7 +154,8 @@ impl PackageRecords {
 
     /// Adds the configuration files, and the packages of a standard system with their dependencies.
     fn add_status(&mut self, status: &str) {
-        let (mut dependencies, mut pending) = (BTreeMap::new(), Vec::new());
+        let mut dependencies = BTreeMap::new();
+        let mut pending = Vec::new();
         for stanza in status.split("\n\n") {
             let field = |name: &str| {
                 stanza.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default()
@@ -240,8 +242,8 @@ impl PackageRecords {
             let known =
                 sources.map(|path| read_text(root, &path, MAX_BYTES).unwrap_or_default()).concat();
             // pam-auth-update(8) computes the jumps in brackets.
-            let rule = |line: &str| Vec::from_iter(line.split_whitespace().skip(1)).join(" ");
-            let known = Vec::from_iter(known.split_whitespace()).join(" ");
+            let rule = |line: &str| line.split_whitespace().skip(1).collect::<Vec<_>>().join(" ");
+            let known = known.split_whitespace().collect::<Vec<_>>().join(" ");
             return settings(&text)
                 .map(rule)
                 .all(|rule| known.contains(rule.rsplit("] ").next().unwrap_or_default()));
@@ -284,7 +286,7 @@ mod tests {
              Package: c\nStatus: deinstall ok config-files\nConffiles:\n /etc/c 33\n /etc/a b 44\n",
         );
         assert!(records.base.contains("b") && !records.base.contains("c"));
-        assert_eq!(Vec::from_iter(&records.expected), ["/etc/a b"]);
+        assert_eq!(records.expected.iter().collect::<Vec<_>>(), ["/etc/a b"]);
         assert_eq!((records.paths.len(), records.paths["/etc/a b"].as_deref()), (3, Some("11")));
     }
 }

@@ -45,8 +45,9 @@ impl Bus {
     {
         let thread = self.thread.get_or_init(Thread::new).as_ref().map_err(Clone::clone)?;
         let (sender, answer) = mpsc::sync_channel(1);
-        let (held, socket, deadline) =
-            (Arc::clone(&self.connection), self.socket.clone(), deadline.into());
+        let held = Arc::clone(&self.connection);
+        let socket = self.socket.clone();
+        let deadline = deadline.into();
         let task = async move {
             let connected = tokio::time::timeout_at(deadline, connection(&held, &socket)).await;
             let result = match connected {

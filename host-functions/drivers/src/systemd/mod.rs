@@ -372,7 +372,8 @@ async fn change_file(
     };
     let names = vec![canonical_name.as_deref().unwrap_or(name.as_str())];
     // The changes survive a reboot, and never replace an existing file.
-    let (runtime, force) = (false, false);
+    let runtime = false;
+    let force = false;
     let changes: LinkChanges = match change {
         FileChange::Enable => {
             let (_, changes): (bool, LinkChanges) =

@@ -96,11 +96,13 @@ async fn read_parts(
 ) -> Result<(Vec<String>, bool), SystemdError> {
     let wanted_units = [whole.list("Wants")?, whole.list("Requires")?].concat();
     let started = whole.number("InactiveExitTimestampMonotonic")?;
-    let (mut down, mut is_changing) = (Vec::new(), false);
+    let mut down = Vec::new();
+    let mut is_changing = false;
     for name in whole.list("ConsistsOf")?.into_iter().filter(|name| name.ends_with(".service")) {
         let path: OwnedObjectPath = manager.call("LoadUnit", &name.as_str()).await?;
         let mut part = Properties(all_properties(manager.connection(), &path).await?);
-        let (state, is_wanted) = (part.text("ActiveState")?, wanted_units.contains(&name));
+        let state = part.text("ActiveState")?;
+        let is_wanted = wanted_units.contains(&name);
         let is_down = match state.as_str() {
             "active" => false,
             _ if is_transition(&state, &part.text("SubState")?) => {

@@ -120,7 +120,8 @@ fn repository(image: &str) -> &str {
 /// Returns the side of the node, such as `127.0.0.1:8080` or `0.0.0.0:5000-5010/udp`. The port 0 is any free port.
 fn published_address(text: &str) -> Option<String> {
     let bindings = syntax::bindings(text)?;
-    let (first, last) = (bindings.first()?, bindings.last()?);
+    let first = bindings.first()?;
+    let last = bindings.last()?;
     let address = match first.address.as_str() {
         "" => "0.0.0.0".to_owned(),
         address if address.contains(':') => format!("[{address}]"),
@@ -149,9 +150,11 @@ impl Settings {
     pub fn used_objects(&self) -> Vec<(ObjectKind, String)> {
         let volume =
             |mount: Mount| Some(mount.source? + if mount.is_read_only { ":ro" } else { "" });
-        let mut objects = Vec::from_iter(
-            self.image.iter().map(|image| (ObjectKind::Image, repository(image).to_owned())),
-        );
+        let mut objects: Vec<_> = self
+            .image
+            .iter()
+            .map(|image| (ObjectKind::Image, repository(image).to_owned()))
+            .collect();
         objects.extend(
             self.ports.iter().filter_map(|text| Some((ObjectKind::Port, published_address(text)?))),
         );

@@ -101,7 +101,8 @@ impl CreateRequest {
     /// Returns the request for a copy that publishes `port` on [`STAND_IN_ADDRESS`], and no other port. `None` if this
     /// container does not publish `port`.
     pub fn of_stand_in(&self, port: u16) -> Option<Self> {
-        let (mut copy, port) = (self.clone(), port.to_string());
+        let mut copy = self.clone();
+        let port = port.to_string();
         let (inner, _) = self.body["HostConfig"]["PortBindings"]
             .as_object()?
             .iter()

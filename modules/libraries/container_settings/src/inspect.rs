@@ -116,7 +116,7 @@ pub(crate) fn text(value: &Value) -> String {
 pub(crate) fn words(value: &Value) -> Vec<String> {
     match value {
         Value::Array(words) => words.iter().map(text).collect(),
-        value => Vec::from_iter(Some(text(value)).filter(|word| !word.is_empty())),
+        value => Some(text(value)).filter(|word| !word.is_empty()).into_iter().collect::<Vec<_>>(),
     }
 }
 
@@ -136,7 +136,8 @@ fn is_anonymous(volume: &str) -> bool {
 impl Inspection {
     /// Takes what the engine reports of a container, and of its image.
     pub fn new(reported: &Value, image: &Value) -> Self {
-        let (config, state) = (&reported["Config"], &reported["State"]);
+        let config = &reported["Config"];
+        let state = &reported["State"];
         let mut container = json!({
             "id": reported["Id"], "image": reported["Image"], "reference": config["Image"], "status": state["Status"],
             "health": state["Health"]["Status"], "started": state["StartedAt"], "host": reported["HostConfig"],
@@ -153,7 +154,8 @@ impl Inspection {
             "User",
             "WorkingDir",
         ] {
-            (container[key], defaults[key]) = (config[key].clone(), image["Config"][key].clone());
+            container[key] = config[key].clone();
+            defaults[key] = image["Config"][key].clone();
         }
         let name_of = |word: &String| word.split('=').next().unwrap_or_default().to_owned();
         let flags = words(&config["CreateCommand"]);
@@ -232,7 +234,7 @@ impl Inspection {
         let is_set = |value: &Value| {
             !["null", "0", "false", "\"\"", "[]", "{}"].contains(&value.to_string().as_str())
         };
-        let mut flags = BTreeSet::from_iter(words(&self.container["flags"]));
+        let mut flags: BTreeSet<_> = words(&self.container["flags"]).into_iter().collect();
         if wanted.engine == Engine::Docker {
             flags.extend(
                 UNCOMPARED_OPTIONS
@@ -356,11 +358,12 @@ impl Inspection {
                     let address = text(&binding["HostIp"]);
                     // podman reports the port that it has picked.
                     let picked = syntax::port(&address, "", inner);
-                    match wanted.engine == Engine::Podman
+                    if wanted.engine == Engine::Podman
                         && syntax::all_ports(&wanted.ports).contains(&picked)
                     {
-                        true => picked,
-                        false => syntax::port(&address, &text(&binding["HostPort"]), inner),
+                        picked
+                    } else {
+                        syntax::port(&address, &text(&binding["HostPort"]), inner)
                     }
                 };
                 bindings.as_array().into_iter().flatten().map(port)
@@ -371,8 +374,8 @@ impl Inspection {
 
     fn networks(&self, wanted: &Settings) -> Vec<String> {
         let mode = text(&self.container["host"]["NetworkMode"]);
-        let mut names =
-            BTreeSet::from_iter(members(&self.container["networks"]).map(|(name, _)| name.clone()));
+        let mut names: BTreeSet<_> =
+            members(&self.container["networks"]).map(|(name, _)| name.clone()).collect();
         match mode.as_str() {
             "host" | "none" => names = BTreeSet::from([mode.clone()]),
             _ if names.is_empty() && !mode.starts_with("container:") => {
@@ -387,7 +390,7 @@ impl Inspection {
         if names == wanted.networks.iter().map(reported).collect() {
             return wanted.networks.clone();
         }
-        let mut names = Vec::from_iter(names);
+        let mut names: Vec<_> = names.into_iter().collect();
         names.sort_by_key(|name| *name != mode);
         unless_default(&wanted.networks, names, vec![default.to_owned()])
     }
@@ -406,7 +409,8 @@ impl Inspection {
 
     /// Returns addresses, aliases, limits and log options. podman reports its defaults in their place.
     fn options_of_docker(&self, wanted: &Settings) -> Vec<String> {
-        let (host, mut found) = (&self.container["host"], Vec::new());
+        let host = &self.container["host"];
+        let mut found = Vec::new();
         if wanted.engine != Engine::Docker {
             return found;
         }
@@ -441,7 +445,8 @@ impl Inspection {
     }
 
     fn options(&self, wanted: &Settings) -> Vec<String> {
-        let (container, host) = (&self.container, &self.container["host"]);
+        let container = &self.container;
+        let host = &self.container["host"];
         // A container stays with the id of the owner, also after the owner was replaced.
         let mode = text(&host["NetworkMode"]);
         let shared = |(flag, key): (&str, &str)| {
@@ -451,9 +456,10 @@ impl Inspection {
             let owner = if is_current { wanted.namespace_owner() } else { None };
             Some(format!("{flag}=container:{}", owner.unwrap_or(id)))
         };
-        let mut found = Vec::from_iter(
-            [("--network", "NetworkMode"), ("--pid", "PidMode")].into_iter().filter_map(shared),
-        );
+        let mut found: Vec<_> = [("--network", "NetworkMode"), ("--pid", "PidMode")]
+            .into_iter()
+            .filter_map(shared)
+            .collect();
         if let Some(declared) = &self.declared {
             let current = |option: &String| {
                 found
@@ -515,7 +521,8 @@ impl Inspection {
                 .map(|seconds| format!("--stop-timeout={seconds}")),
         );
         found.extend((host["PidMode"] == "host").then(|| "--pid=host".to_owned()));
-        let (directory, hostname) = (text(&container["WorkingDir"]), text(&container["Hostname"]));
+        let directory = text(&container["WorkingDir"]);
+        let hostname = text(&container["Hostname"]);
         if !["", "/", &text(&self.defaults["WorkingDir"])].contains(&directory.as_str()) {
             found.push(format!("--workdir={directory}"));
         }
@@ -523,14 +530,15 @@ impl Inspection {
             found.push(format!("--hostname={hostname}"));
         }
         let normal = |options: &[String]| {
-            BTreeSet::from_iter(options.iter().map(|option| syntax::normal_option(option)))
+            options.iter().map(|option| syntax::normal_option(option)).collect::<BTreeSet<_>>()
         };
         if normal(&found) == normal(&wanted.options) { wanted.options.clone() } else { found }
     }
 
     /// Returns the settings of the container. Where they are as `wanted`, they have that spelling.
     pub fn settings(&self, wanted: &Settings) -> Settings {
-        let (container, defaults) = (&self.container, &self.defaults);
+        let container = &self.container;
+        let defaults = &self.defaults;
         let entrypoint = unless_default(
             &wanted.entrypoint,
             words(&container["Entrypoint"]).join(" "),
@@ -567,15 +575,14 @@ impl Inspection {
                 .filter(|name| !name.is_empty())
                 .unwrap_or("no")
                 .to_owned(),
-            running: match wanted.running {
-                true => {
-                    self.status() == "running"
-                        && !self.is_unhealthy()
-                        && !self.keeps_restarting
-                        && !self.has_stand_in
-                        && self.bad_answer.is_none()
-                }
-                false => self.is_started(),
+            running: if wanted.running {
+                self.status() == "running"
+                    && !self.is_unhealthy()
+                    && !self.keeps_restarting
+                    && !self.has_stand_in
+                    && self.bad_answer.is_none()
+            } else {
+                self.is_started()
             },
             archive: wanted.archive.as_ref().and_then(|_| self.declared.as_ref()?.archive.clone()),
             ..wanted.clone()
@@ -595,8 +602,11 @@ mod tests {
             &json!({ "Config": { "Env": ["B=default"] } }),
         );
         assert!(!serde_json::to_string(&found).unwrap().contains("secret"));
-        assert_eq!(Vec::from_iter(found.given_variables()), ["A"]);
-        assert_eq!(Vec::from_iter(found.uncompared_options(&Settings::default())), ["--pod"]);
+        assert_eq!(found.given_variables().into_iter().collect::<Vec<_>>(), ["A"]);
+        assert_eq!(
+            found.uncompared_options(&Settings::default()).into_iter().collect::<Vec<_>>(),
+            ["--pod"]
+        );
     }
 
     #[test]

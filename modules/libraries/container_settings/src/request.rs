@@ -44,7 +44,8 @@ fn translate(option: &str, body: &mut Value, endpoint: &mut Value) -> Option<()>
     let option = syntax::normal_option(option);
     let (flag, value) = option.split_once('=').unwrap_or((&option, ""));
     let key = KNOWN_OPTIONS.iter().find(|(known, _)| *known == flag).map(|(_, key)| *key);
-    let (host, pair) = (&mut body["HostConfig"], value.split_once('='));
+    let host = &mut body["HostConfig"];
+    let pair = value.split_once('=');
     match flag {
         "--init" | "--privileged" | "--read-only" if flag == option => host[key?] = true.into(),
         _ if value.is_empty() => return None,
@@ -113,7 +114,7 @@ impl Settings {
                 text.split(':').nth(2).map(|options| format!(":{options}")).unwrap_or_default();
             Some((mount.target.clone(), mount.text() + &options))
         };
-        let mut mounts = BTreeMap::from_iter(self.volumes.iter().filter_map(normal));
+        let mut mounts: BTreeMap<_, _> = self.volumes.iter().filter_map(normal).collect();
         for mount in old.into_iter().flat_map(Inspection::anonymous_volumes) {
             let is_tmpfs = self.options.iter().any(|option| {
                 option.strip_prefix("--tmpfs=").and_then(|value| value.split(':').next())
@@ -133,12 +134,11 @@ impl Settings {
             ("user", &self.user),
             ("health-cmd", &self.health),
         ];
-        let mut options = Vec::from_iter(
-            texts
-                .iter()
-                .filter(|(_, value)| !value.is_empty())
-                .map(|(flag, value)| format!("--{flag}={value}")),
-        );
+        let mut options: Vec<_> = texts
+            .iter()
+            .filter(|(_, value)| !value.is_empty())
+            .map(|(flag, value)| format!("--{flag}={value}"))
+            .collect();
         options.extend(self.ports.iter().map(|port| format!("--publish={port}")));
         options.extend(mounts.iter().map(|mount| format!("--volume={mount}")));
         options.extend(self.networks.first().map(|network| format!("--network={network}")));
@@ -182,8 +182,8 @@ impl CreateRequest {
                 body["Volumes"][mount] = json!({})
             }
         }
-        let (network, mut endpoint) =
-            (settings.networks.first().map_or("default", String::as_str), Value::Null);
+        let network = settings.networks.first().map_or("default", String::as_str);
+        let mut endpoint = Value::Null;
         body["HostConfig"]["NetworkMode"] = network.into();
         let is_complete = settings
             .options
@@ -206,7 +206,8 @@ impl CreateRequest {
 
     /// Returns the request that creates a container of Docker again, with each setting that Docker has `reported`.
     pub fn copy_of(reported: &Value, inspection: &Inspection) -> Self {
-        let (mut body, mut host) = (reported["Config"].clone(), reported["HostConfig"].clone());
+        let mut body = reported["Config"].clone();
+        let mut host = reported["HostConfig"].clone();
         let mode = text(&host["NetworkMode"]);
         if inspection.id().starts_with(&text(&body["Hostname"])) || mode.starts_with("container:") {
             body["Hostname"] = "".into();
@@ -220,7 +221,8 @@ impl CreateRequest {
         for option in inspection.declared_options().into_iter().flatten() {
             match option.split_once('=') {
                 Some(("--network", partner)) => {
-                    (host["NetworkMode"], body["ExposedPorts"]) = (partner.into(), Value::Null)
+                    host["NetworkMode"] = partner.into();
+                    body["ExposedPorts"] = Value::Null;
                 }
                 Some(("--pid", partner)) => host["PidMode"] = partner.into(),
                 _ => {}

@@ -58,7 +58,7 @@ pub fn bindings(text: &str) -> Option<Vec<PortBinding>> {
     // Without an outer port, or with a range for one inner port, the engine picks one.
     let outer = match range(outer) {
         Some(ports) if ports.len() == inner.len() => {
-            Vec::from_iter(ports.map(|port| port.to_string()))
+            ports.map(|port| port.to_string()).collect::<Vec<_>>()
         }
         Some(_) if inner.len() == 1 => vec![outer.to_owned()],
         None if outer.is_empty() => vec![String::new(); inner.len()],

@@ -19,10 +19,10 @@ pub fn paths<'a>(
     mount_points: &BTreeSet<&str>,
 ) -> Vec<String> {
     // The engine also lists each directory above a change, and each mount point.
-    let parents =
-        BTreeSet::from_iter(changes.clone().filter_map(|(path, _)| Some(path.rsplit_once('/')?.0)));
-    let mut paths =
-        BTreeSet::from_iter(changes.filter(|(_, is_deleted)| !is_deleted).map(|(path, _)| path));
+    let parents: BTreeSet<_> =
+        changes.clone().filter_map(|(path, _)| Some(path.rsplit_once('/')?.0)).collect();
+    let mut paths: BTreeSet<_> =
+        changes.filter(|(_, is_deleted)| !is_deleted).map(|(path, _)| path).collect();
     paths.retain(|path| {
         !parents.contains(path) && !mount_points.contains(path) && !is_disposable(path)
     });

@@ -120,7 +120,7 @@ impl DeclaredRule {
                 }),
                 self.ports.as_ref().map(|ports| format!("{} dport {ports} ", self.protocol)),
             ];
-            let matches = String::from_iter(parts.into_iter().flatten());
+            let matches: String = parts.into_iter().flatten().collect();
             format!("{SOURCE_PREFIX}{source}\n{matches}{verdict} {}\n", self.comment())
         };
         self.sources.iter().map(line).collect()

@@ -69,7 +69,8 @@ impl Provider {
 
     /// Returns the error for a node on which this one and `other` would both filter.
     pub fn conflict(self, other: Self) -> Diagnostic {
-        let (name, other_name) = (self.name(), other.name());
+        let name = self.name();
+        let other_name = other.name();
         Diagnostic::new(format!(
             "{name} and {other_name} would both filter, so a port must be open in both"
         ))

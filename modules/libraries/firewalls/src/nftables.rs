@@ -50,7 +50,7 @@ pub fn chain(in_force: &str) -> Result<String> {
     let early = DeclaredRule::all()?
         .into_iter()
         .filter(|rule| !takes_rules(in_force) || in_force.contains(&rule.comment()));
-    let mut files = BTreeMap::from_iter(early.map(|rule| (rule.file_name(), rule.text())));
+    let mut files: BTreeMap<_, _> = early.map(|rule| (rule.file_name(), rule.text())).collect();
     for name in list_directory(RULES)?.unwrap_or_default() {
         if name.ends_with(".rule") && !name.starts_with('.') {
             let text = read_file(&format!("{RULES}/{name}"))?.unwrap_or_default();

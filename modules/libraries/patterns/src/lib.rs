@@ -66,7 +66,8 @@ impl Pattern {
 
     /// Returns a replacement in the notation of the library.
     fn template(&self, replacement: &str) -> Result<String, Diagnostic> {
-        let (escaped, mut template) = (replacement.replace('$', "$$"), String::new());
+        let escaped = replacement.replace('$', "$$");
+        let mut template = String::new();
         let mut rest = escaped.as_str();
         while let Some((plain, escape)) = rest.split_once('\\') {
             let digits = escape.bytes().take(2).take_while(u8::is_ascii_digit).count();

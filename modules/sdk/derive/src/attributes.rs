@@ -140,7 +140,9 @@ fn check(fields: &[AttributeField<'_>]) -> syn::Result<()> {
 
 /// Returns the descriptor of an attribute, or `None` for a block.
 fn descriptor(field: &AttributeField<'_>) -> Option<TokenStream> {
-    let (name, doc, options) = (&field.name, &field.doc, &field.options);
+    let name = &field.name;
+    let doc = &field.doc;
+    let options = &field.options;
     let start = match &field.kind {
         FieldKind::Block(..) => return None,
         FieldKind::Ensure(ty, _) => quote!(::runtime_sdk::Attribute::ensure::<#ty>()),
@@ -176,7 +178,8 @@ fn descriptor(field: &AttributeField<'_>) -> Option<TokenStream> {
 /// Returns the descriptor of a block, or `None` for an attribute.
 fn block(field: &AttributeField<'_>) -> Option<TokenStream> {
     let FieldKind::Block(ty, shape) = &field.kind else { return None };
-    let (name, doc) = (&field.name, &field.doc);
+    let name = &field.name;
+    let doc = &field.doc;
     let constructor = match shape {
         BlockShape::Required | BlockShape::Optional => quote!(single),
         BlockShape::Repeated => quote!(repeated),
@@ -204,7 +207,9 @@ fn vocabulary(field: &AttributeField<'_>) -> Option<TokenStream> {
 
 /// Generates the function that reads a field.
 fn reader(field: &AttributeField<'_>, visibility: &syn::Visibility) -> TokenStream {
-    let (ident, name, ty) = (field.ident, &field.name, field.ty);
+    let ident = field.ident;
+    let name = &field.name;
+    let ty = field.ty;
     let doc = format!("Reads only `{name}`. {}", field.doc);
     let child = quote!(::runtime_sdk::Child<'parameters>);
     let ty = ty.to_token_stream();
@@ -271,7 +276,8 @@ fn read_expression(field: &AttributeField<'_>) -> TokenStream {
 }
 
 fn export(field: &AttributeField<'_>) -> TokenStream {
-    let (ident, name) = (field.ident, &field.name);
+    let ident = field.ident;
+    let name = &field.name;
     match &field.kind {
         FieldKind::Ensure(ty, _) => {
             quote!(#name => <#ty as ::runtime_sdk::Ensure>::export(parameters),)

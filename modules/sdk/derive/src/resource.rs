@@ -9,7 +9,8 @@ use crate::{attributes, docs};
 
 /// Generates the implementations for a struct, and exports its component.
 pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
-    let (mut type_name, mut holds_data) = (None::<LitStr>, false);
+    let mut type_name = None::<LitStr>;
+    let mut holds_data = false;
     for attribute in input.attrs.iter().filter(|attribute| attribute.path().is_ident("resource")) {
         attribute.parse_nested_meta(|meta| {
             match meta.path.get_ident().map(ToString::to_string).as_deref() {
@@ -38,7 +39,8 @@ pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
     }
     let attributes = attributes::implementation(input, &fields)?;
     let values = fields.iter().map(|field| {
-        let (name, ident) = (&field.name, field.ident);
+        let name = &field.name;
+        let ident = field.ident;
         quote!((#name, ::runtime_sdk::attributes::exported(&self.#ident)?))
     });
     Ok(quote! {

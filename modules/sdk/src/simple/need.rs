@@ -235,9 +235,8 @@ impl Need {
         };
         // With more identity attributes than that of the path, several resources can share it.
         let is_part = identity.len() > 1;
-        let file = |path: String| match is_part {
-            true => Effect::edit_path(path, key),
-            false => Effect::write_path(path),
+        let file = |path: String| {
+            if is_part { Effect::edit_path(path, key) } else { Effect::write_path(path) }
         };
         let secret = |form: &str| {
             let qualifier = self.attribute.map(|name| crate::Qualifier::Attribute(name.to_owned()));

@@ -63,9 +63,12 @@ impl Order {
 
     pub(super) fn edges(&self, id: &ResourceId, is_absent: bool, catalog: &Catalog) -> Vec<Edge> {
         let is_other = |peer: &Peer| peer.id != *id;
-        let edge = |peer: &Peer, is_before: bool, reason| match is_before {
-            true => Edge::after(&peer.id, id, reason),
-            false => Edge::after(id, &peer.id, reason),
+        let edge = |peer: &Peer, is_before: bool, reason| {
+            if is_before {
+                Edge::after(&peer.id, id, reason)
+            } else {
+                Edge::after(id, &peer.id, reason)
+            }
         };
         match &self.others {
             Others::All { type_name } => {

@@ -15,9 +15,12 @@ const ERROR_BODY_CHARS: usize = 300;
 
 /// Returns `text` with `%XX` for all but letters, digits and `-._~`, as a part of a path or query.
 pub fn url_encoded(text: &str) -> String {
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
+    let encode = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            char::from(byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
     };
     text.bytes().map(encode).collect()
 }
@@ -113,7 +116,8 @@ impl Request {
 
     /// Returns `response` if its status is 2xx, and otherwise an error with the start of its body.
     pub fn require_success(&self, response: Response) -> Result<Response> {
-        let (line, status) = (self.line(), response.status);
+        let line = self.line();
+        let status = response.status;
         let reason = match status {
             200..300 => return Ok(response),
             300..400 => "the host follows no redirect".to_owned(),

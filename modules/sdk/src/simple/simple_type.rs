@@ -138,7 +138,8 @@ impl<T: Simple> Definition for SimpleType<T> {
         semantics.accepts_refresh = T::ACCEPTS_REFRESH;
         semantics.may_end_login |= T::MAY_END_LOGIN;
         let declared = with_parameters(desired, T::read)?;
-        (semantics.needs, semantics.runs) = (declared.facilities(), declared.commands());
+        semantics.needs = declared.facilities();
+        semantics.runs = declared.commands();
         let mut uses = declared.uses();
         if !is_absent(desired) {
             uses.extend(
@@ -297,7 +298,8 @@ fn compare<T: Simple>(desired: &Values, precedes_removal: bool) -> Result<Compar
         .filter(|attribute| !attribute.is_identity() || T::UNNAMING.contains(&attribute.name()));
     let declared =
         declared.filter_map(|attribute| Some((attribute.name(), desired.get(attribute.name())?)));
-    let (present, absent) = (Presence::Present.as_str().into(), Presence::Absent.as_str().into());
+    let present = Presence::Present.as_str().into();
+    let absent = Presence::Absent.as_str().into();
     let declared = declared.filter(|(name, _)| !(precedes_removal && T::VOLATILE.contains(name)));
     let mut changes = match (&values, is_absent(desired)) {
         (None, true) => Vec::new(),
@@ -421,7 +423,8 @@ impl<T: Simple> ResourceType for SimpleType<T> {
             Some(_) => Action::Update,
         };
         let is_new = T::ACCEPTS_REFRESH && matches!(action, Action::Create | Action::Replace);
-        let mut requests = Vec::from_iter(T::needs_of(action).iter().flat_map(Need::capabilities));
+        let mut requests: Vec<_> =
+            T::needs_of(action).iter().flat_map(Need::capabilities).collect();
         requests.retain(|request| matches!(request.action.as_str(), "run" | "change"));
         // The plan then fails if the policy allows the program only for other users.
         let user = T::attributes()
@@ -466,9 +469,10 @@ impl<T: Simple> ResourceType for SimpleType<T> {
     fn verify(_: &Values, work: &SimpleWork<T>, (): &(), _: &Context) -> NodeResult<Verification> {
         let Comparison { observed, changes, .. } =
             compare::<T>(&work.desired, false).map_err(Error::during_change)?;
-        Ok(match changes.is_empty() {
-            true => Verification::Converged(Some(observed)),
-            false => Verification::NotConverged(changes),
+        Ok(if changes.is_empty() {
+            Verification::Converged(Some(observed))
+        } else {
+            Verification::NotConverged(changes)
         })
     }
 

@@ -152,7 +152,8 @@ impl Tool {
     /// program would take it for an option. After the argument `--`, it may.
     pub fn with(&self, values: impl IntoIterator<Item = impl AsRef<str>>) -> Call {
         let mut values = values.into_iter().map(|value| value.as_ref().to_owned());
-        let (mut command, mut mistake) = (Command::new(self.line[0]), None);
+        let mut command = Command::new(self.line[0]);
+        let mut mistake = None;
         for (index, pattern) in self.line.iter().enumerate().skip(1) {
             match (*pattern, pattern.contains('*').then(|| values.next())) {
                 (_, None) => command.arguments.push((*pattern).into()),
@@ -176,7 +177,8 @@ impl Tool {
         command.environment = variables.map(|(name, value)| (name.into(), value.into())).collect();
         command.user = self.user.filter(is_constant).map(str::to_owned);
         command.sockets.extend(self.server.filter(is_constant).map(str::to_owned));
-        (command.confined, command.output_limit) = (!self.is_unconfined, OUTPUT_LIMIT);
+        command.confined = !self.is_unconfined;
+        command.output_limit = OUTPUT_LIMIT;
         Call {
             command,
             unreachable: self.unreachable,
@@ -443,7 +445,8 @@ impl Call {
             .then(|| "its output may be sensitive: `--reveal` shows it".to_owned());
         let output =
             finished.last_words(ERROR_OUTPUT_BYTES).or(withheld).map(|text| format!(": {text}"));
-        let (program, status) = (&self.command.program, finished.status.words());
+        let program = &self.command.program;
+        let status = finished.status.words();
         Err(Error::new(format!("`{program}` {status}{}", output.unwrap_or_default())))
     }
 

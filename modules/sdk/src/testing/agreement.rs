@@ -93,8 +93,8 @@ fn check_view<T: Definition>(declaration: &Declaration, state: &T::Desired) {
     let view: BTreeMap<String, Value> =
         json::parse_canonical(&view.attributes).expect("the test view is canonical JSON");
     let attributes = T::attributes();
-    let (blocks, is_attribute) =
-        (T::blocks(), |name: &str| attributes.iter().any(|attribute| attribute.name() == name));
+    let blocks = T::blocks();
+    let is_attribute = |name: &str| attributes.iter().any(|attribute| attribute.name() == name);
     let undeclared = view.keys().find(|name| {
         !is_attribute(name) && !blocks.iter().any(|block| block.name() == name.as_str())
     });

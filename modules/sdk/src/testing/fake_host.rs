@@ -112,7 +112,10 @@ fn converge<T: Simple>(declaration: &Declaration) -> Result<Option<Action>, Stri
     };
     CURRENT.with_borrow_mut(|host| host.may_change = true);
     SimpleType::<T>::apply(&desired, &needed.work, &context).map_err(message)?;
-    CURRENT.with_borrow_mut(|host| (host.may_change, host.has_new_secrets) = (false, false));
+    CURRENT.with_borrow_mut(|host| {
+        host.may_change = false;
+        host.has_new_secrets = false;
+    });
     match SimpleType::<T>::verify(&desired, &needed.work, &(), &context).map_err(message)? {
         Verification::Converged(_) => Ok(Some(needed.action)),
         Verification::NotConverged(changes) => {
@@ -122,9 +125,12 @@ fn converge<T: Simple>(declaration: &Declaration) -> Result<Option<Action>, Stri
 }
 
 fn with_host<R>(changes: bool, call: impl FnOnce(&mut FakeHost) -> HostResult<R>) -> HostResult<R> {
-    CURRENT.with_borrow_mut(|host| match changes && !host.may_change {
-        true => Err(HostError::Denied("a check must not change anything".to_owned())),
-        false => call(host),
+    CURRENT.with_borrow_mut(|host| {
+        if changes && !host.may_change {
+            Err(HostError::Denied("a check must not change anything".to_owned()))
+        } else {
+            call(host)
+        }
     })
 }
 

@@ -167,7 +167,9 @@ fn declare(path: &str, usage: &PathUse) -> Result<()> {
 
 /// Returns the number of the day in a date of openssl, such as `Jan  1 00:00:00 2027 GMT`.
 fn day_number(date: &str) -> Option<usize> {
-    let [month, day, _, year, _] = Vec::from_iter(date.split_whitespace())[..] else { return None };
+    let [month, day, _, year, _] = date.split_whitespace().collect::<Vec<_>>()[..] else {
+        return None;
+    };
     // In a year that starts in March, the leap day comes last.
     let month = "MarAprMayJunJulAugSepOctNovDecJanFeb".find(month)? / 3;
     let year = year.parse::<usize>().ok()?.checked_sub(month / 10)?;
@@ -348,7 +350,8 @@ impl Certificate {
 
     /// Returns the script that certbot runs after each renewal of any certificate.
     fn hook(&self) -> Option<String> {
-        let (name, command) = (&self.name, self.reload_command());
+        let name = &self.name;
+        let command = self.reload_command();
         (!command.is_empty()).then(|| format!("#!/bin/sh\n[ \"$RENEWED_LINEAGE\" = /etc/letsencrypt/live/{name} ] || exit 0\n{command}"))
     }
 
@@ -410,7 +413,7 @@ impl Certificate {
     }
 
     fn request_arguments(&self, name: &str, earlier: Option<&Lineage>) -> Vec<String> {
-        let names = Vec::from_iter(self.host_names()).join(",");
+        let names = self.host_names().into_iter().collect::<Vec<_>>().join(",");
         let authenticator = self.plugin.as_deref().unwrap_or(if self.webroot.is_some() {
             "webroot"
         } else {
@@ -464,13 +467,12 @@ impl Certificate {
             .iter()
             .any(|prefix| line.starts_with(prefix))
         };
-        let lines = Vec::from_iter(
-            output
-                .lines()
-                .map(str::trim)
-                .filter(|line| !line.is_empty() && !is_noise(line))
-                .take(8),
-        );
+        let lines: Vec<_> = output
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.is_empty() && !is_noise(line))
+            .take(8)
+            .collect();
         let hint = match &self.plugin {
             Some(plugin) if output.contains("does not appear to be installed") => format!("declare the package `python3-certbot-{plugin}`"),
             _ => "`/var/log/letsencrypt/letsencrypt.log` has the details. If there is an earlier certificate, it stays in use".to_owned(),
@@ -481,8 +483,8 @@ impl Certificate {
     }
 
     fn renew(&self, lineage: Option<&Lineage>) -> Result<()> {
-        let (own, successor) =
-            (LineagePaths::of(&self.name), LineagePaths::of(&self.successor_name()));
+        let own = LineagePaths::of(&self.name);
+        let successor = LineagePaths::of(&self.successor_name());
         if !own.exists()? {
             return self.request(&self.name, None);
         }
@@ -528,9 +530,13 @@ impl Simple for Certificate {
 
     fn normalize(attribute: &str, value: Value) -> Value {
         match (attribute, value) {
-            ("names", Value::Array(names)) => Value::from_iter(BTreeSet::from_iter(
-                names.iter().filter_map(Value::as_str).map(str::to_lowercase),
-            )),
+            ("names", Value::Array(names)) => Value::from_iter(
+                names
+                    .iter()
+                    .filter_map(Value::as_str)
+                    .map(str::to_lowercase)
+                    .collect::<BTreeSet<_>>(),
+            ),
             ("webroot", Value::String(path)) if path.len() > 1 => path.trim_end_matches('/').into(),
             (_, value) => value,
         }
@@ -653,13 +659,14 @@ impl Simple for Certificate {
         let options = values
             .into_iter()
             .filter_map(|(flag, value)| Some(format!("--{flag}={}", value.as_ref()?)));
-        let options = Vec::from_iter(options.chain(self.options.iter().flatten().cloned()));
+        let options: Vec<_> = options.chain(self.options.iter().flatten().cloned()).collect();
         let start = Command::new("/usr/bin/env")
             .argument("certbot")
             .argument(format!("--cert-name={}", self.name));
-        Vec::from_iter(
-            (!options.is_empty()).then(|| options.into_iter().fold(start, Command::argument)),
-        )
+        (!options.is_empty())
+            .then(|| options.into_iter().fold(start, Command::argument))
+            .into_iter()
+            .collect::<Vec<_>>()
     }
 
     fn exists(&self) -> Result<bool> {

@@ -89,7 +89,8 @@ impl Desired {
         let Some(asset) = source.asset.name() else {
             return Err(Diagnostic::at(crate::SOURCE_SLOT, "the archive has no asset").into());
         };
-        let (owner, group) = (source.owner.as_ref(), source.group.as_ref());
+        let owner = source.owner.as_ref();
+        let group = source.group.as_ref();
         Ownership { owner, group, mode: None }.semantics(semantics.asset(asset))
     }
 

@@ -70,12 +70,11 @@ pub fn check(desired: &Desired, context: &Context) -> NodeResult<CheckResult<Wor
         }
     }
     let is_first = record == Record::default();
-    let known = BTreeSet::from_iter(&record.own);
-    let foreign = Vec::from_iter(
-        without_directories(&compared.changed)
-            .filter(|name| !known.contains(name))
-            .map(String::as_str),
-    );
+    let known: BTreeSet<_> = record.own.iter().collect();
+    let foreign: Vec<_> = without_directories(&compared.changed)
+        .filter(|name| !known.contains(name))
+        .map(String::as_str)
+        .collect();
     if !foreign.is_empty() {
         runtime_sdk::log::warning(&format!(
             "the archive replaces files that it has not unpacked: `{}` ({} in all); to keep a file, declare it with `file`",
@@ -118,7 +117,8 @@ fn check_absent(desired: &Desired, record: Record) -> NodeResult<CheckResult<Wor
 }
 
 pub fn apply(desired: &Desired, work: &Work) -> NodeResult<(Outcome, Applied)> {
-    let (path, mut progress) = (desired.path.as_bytes(), Progress::new());
+    let path = desired.path.as_bytes();
+    let mut progress = Progress::new();
     let Some(source) = &desired.source else {
         progress.stepwise("remove the unpacked files", archives::remove(path, &work.obsolete))?;
         return Ok((Outcome::changed(), (None, None)));
@@ -228,7 +228,8 @@ fn summarize_files(attribute: &str, verb: &str, names: &[String]) -> NodeResult<
     let (mut named, mut what): (Vec<&str>, _) =
         (without_directories(names).map(String::as_str).collect(), "file");
     if named.is_empty() {
-        (named, what) = (names.iter().map(String::as_str).collect(), "directory");
+        named = names.iter().map(String::as_str).collect();
+        what = "directory";
     }
     let count = named.len();
     let what = match (count, what) {

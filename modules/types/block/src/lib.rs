@@ -130,9 +130,10 @@ impl Desired {
             ));
         }
         let found = Pattern::new(name, &pattern)?.positions(lines)?;
-        Ok(match self.after.is_some() || self.after_pattern.is_some() {
-            true => found.last().map(|index| index + 1),
-            false => found.first().copied(),
+        Ok(if self.after.is_some() || self.after_pattern.is_some() {
+            found.last().map(|index| index + 1)
+        } else {
+            found.first().copied()
         })
     }
 }
@@ -154,7 +155,8 @@ impl Definition for Block {
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        let (path, validate) = (Desired::path(parameters)?, Desired::validate(parameters)?);
+        let path = Desired::path(parameters)?;
+        let validate = Desired::validate(parameters)?;
         Ok(TextFile::footprint(
             &path.0,
             validate.as_ref(),
@@ -234,7 +236,8 @@ impl TextFileType for Block {
     }
 
     fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
-        let (mut lines, [begin, end]) = (Lines::of(text), markers(desired));
+        let mut lines = Lines::of(text);
+        let [begin, end] = markers(desired);
         let content = if desired.ensure == Presence::Present {
             desired.content.as_ref().map(FileText::as_str)
         } else {

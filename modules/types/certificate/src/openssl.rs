@@ -104,9 +104,10 @@ pub fn issue(desired: &Desired) -> Command {
 /// Returns the configuration with subject and extensions. The node's own one is not used.
 fn configuration(desired: &Desired) -> String {
     let name = desired.subject().map_or_else(String::new, |name| name.0);
-    let usage = match desired.authority {
-        true => "basicConstraints = critical,CA:TRUE\nkeyUsage = critical,keyCertSign,cRLSign\n",
-        false => "basicConstraints = critical,CA:FALSE\nextendedKeyUsage = serverAuth,clientAuth\n",
+    let usage = if desired.authority {
+        "basicConstraints = critical,CA:TRUE\nkeyUsage = critical,keyCertSign,cRLSign\n"
+    } else {
+        "basicConstraints = critical,CA:FALSE\nextendedKeyUsage = serverAuth,clientAuth\n"
     };
     let names: Vec<String> = desired.names.iter().flatten().map(Name::to_openssl_entry).collect();
     let names = if names.is_empty() {
@@ -169,8 +170,8 @@ impl CertificateDetails {
         let mut names: Vec<Name> =
             names.split(", ").filter_map(|name| parse_alt_name(name.trim())).collect();
         names.sort();
-        let (start, end) =
-            (text.find("-----BEGIN PUBLIC KEY-----")?, text.find("-----END PUBLIC KEY-----")?);
+        let start = text.find("-----BEGIN PUBLIC KEY-----")?;
+        let end = text.find("-----END PUBLIC KEY-----")?;
         Some(Self {
             common_name: after("subject=")
                 .and_then(|subject| subject.strip_prefix("CN="))

@@ -200,7 +200,8 @@ fn reissue_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> 
     let details = &found.details;
     let mut changes = Vec::new();
     if details.common_name != desired.subject() {
-        let (before, after) = (json!(details.common_name), json!(desired.subject()));
+        let before = json!(details.common_name);
+        let after = json!(desired.subject());
         changes.push(Change::new(
             "common_name",
             Some(before),
@@ -222,7 +223,8 @@ fn reissue_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> 
         }
     }
     if details.authority != desired.authority {
-        let (before, after) = (details.authority.into(), desired.authority.into());
+        let before = details.authority.into();
+        let after = desired.authority.into();
         changes.push(Change::new(
             "authority",
             Some(before),

@@ -24,7 +24,7 @@ fn paths(value: &Value) -> Vec<&str> {
     match value {
         Value::Array(items) => items.iter().flat_map(paths).collect(),
         Value::Object(_) => paths(&value["path"]),
-        _ => Vec::from_iter(value.as_str()),
+        _ => value.as_str().into_iter().collect::<Vec<_>>(),
     }
 }
 
@@ -76,8 +76,8 @@ pub fn refuse_writable_files(config: &Value, files: &[String]) -> Result<()> {
 pub fn declare_all(files: &[String]) -> Result<()> {
     let usage = trusted();
     // The paths in an override are relative to the first file.
-    let mut unread =
-        Vec::from_iter(files.iter().map(|file| (file.clone(), directory_of(&files[0]).to_owned())));
+    let mut unread: Vec<_> =
+        files.iter().map(|file| (file.clone(), directory_of(&files[0]).to_owned())).collect();
     let mut visited = BTreeSet::new();
     while let Some((file, base)) = unread.pop() {
         if !visited.insert((file.clone(), base.clone())) {
@@ -100,15 +100,14 @@ pub fn declare_all(files: &[String]) -> Result<()> {
             ))
         })?;
         let [services, includes] = ["services", "include"].map(|key| {
-            Vec::from_iter(documents.iter().flat_map(|document| children(&document[key])))
+            documents.iter().flat_map(|document| children(&document[key])).collect::<Vec<_>>()
         });
-        let mut variables = Vec::from_iter(
-            services
-                .iter()
-                .chain(&includes)
-                .flat_map(|part| paths(&part["env_file"]))
-                .map(absolute),
-        );
+        let mut variables: Vec<_> = services
+            .iter()
+            .chain(&includes)
+            .flat_map(|part| paths(&part["env_file"]))
+            .map(absolute)
+            .collect();
         variables.extend(includes.iter().filter_map(|include| {
             Some(absolute(include["project_directory"].as_str()?) + "/.env")
         }));
@@ -118,7 +117,7 @@ pub fn declare_all(files: &[String]) -> Result<()> {
             .copied()
             .chain(services.iter().map(|service| &service["extends"]["file"]))
         {
-            let files = Vec::from_iter(paths(part).into_iter().map(absolute));
+            let files: Vec<_> = paths(part).into_iter().map(absolute).collect();
             let directory = part["project_directory"]
                 .as_str()
                 .map(absolute)

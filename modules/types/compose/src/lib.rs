@@ -79,7 +79,7 @@ impl Member {
         let changes = DOCKER.with(["container", "diff", &self.name]).offline().query()?;
         let changes = changes.lines().filter_map(|line| line.split_once(' '));
         let mounts = DOCKER.with(["container", "inspect", "--format", MOUNT_POINTS, &self.name]);
-        let mut provided = Vec::from_iter(mounts.offline().query()?.lines().map(str::to_owned));
+        let mut provided: Vec<_> = mounts.offline().query()?.lines().map(str::to_owned).collect();
         // Compose copies an inline `config` into each new container.
         for config in model.services[&self.service]["configs"].as_array().into_iter().flatten() {
             let target = config["target"].as_str().or(config["source"].as_str());
@@ -150,9 +150,8 @@ fn require_success(model: &Model, call: &Call, mut finished: Finished) -> Result
     let output =
         String::from_utf8_lossy(&[std::mem::take(&mut finished.stdout), finished.stderr].concat())
             .into_owned();
-    let output = String::from_iter(
-        output.split_inclusive('\n').filter(|line| !line.contains("variable is not set")),
-    );
+    let output: String =
+        output.split_inclusive('\n').filter(|line| !line.contains("variable is not set")).collect();
     let variables = inputs::read(&format!("{}/.env", inputs::directory_of(&model.files[0])))?;
     let values = variables
         .lines()
@@ -214,12 +213,15 @@ impl Project {
             .rsplit_once('.')
             .map(|(start, _)| start)
             .filter(|start| start.ends_with("compose"));
-        let usual = BTreeSet::from_iter(start.iter().flat_map(|start| {
-            ["yml", "yaml"].map(|extension| format!("{start}.override.{extension}"))
-        }));
+        let usual: BTreeSet<_> = start
+            .iter()
+            .flat_map(|start| {
+                ["yml", "yaml"].map(|extension| format!("{start}.override.{extension}"))
+            })
+            .collect();
         let in_use =
             members.iter().map(Member::files).filter(|files| files.first() == Some(&self.path));
-        let in_use = BTreeSet::from_iter(in_use.flat_map(|files| files.into_iter().skip(1)));
+        let in_use: BTreeSet<_> = in_use.flat_map(|files| files.into_iter().skip(1)).collect();
         for path in usual.union(&in_use) {
             if EXISTS.with([path]).exit_code()? != 0 {
                 continue;
@@ -242,7 +244,7 @@ impl Project {
 
     /// Returns the containers whose service is not in the files. Those of another profile are not this resource's business.
     fn orphans<'m>(&self, model: &Model, members: &'m [Member]) -> Result<Vec<&'m Member>> {
-        let mut others = Vec::from_iter(members.iter().filter(|member| !model.has(member)));
+        let mut others: Vec<_> = members.iter().filter(|member| !model.has(member)).collect();
         if !others.is_empty() {
             let services =
                 self.compose(model, &["--profile=*", "config", "--services"]).offline().query()?;
@@ -355,7 +357,7 @@ impl Project {
     /// Returns what `up` would do. Compose itself decides which containers are outdated.
     fn pending(&self, members: &[Member]) -> Result<BTreeSet<String>> {
         let model = &self.model(members)?;
-        let mut pending = BTreeSet::from_iter(Self::troubled(members, model));
+        let mut pending: BTreeSet<_> = Self::troubled(members, model).into_iter().collect();
         let call =
             self.compose(model, &["--dry-run", "create", "--no-build", "--pull=never"]).offline();
         let finished = call.try_query()?;
@@ -462,7 +464,8 @@ impl Project {
         let volumes = Self::volumes_to_reattach(removed)?;
         // A file for Compose cannot give each replica its own volume.
         let has_replicas =
-            BTreeSet::from_iter(removed.iter().map(|member| &member.service)).len() < removed.len();
+            removed.iter().map(|member| &member.service).collect::<BTreeSet<_>>().len()
+                < removed.len();
         let are_files_trusted = !member.files().is_empty()
             && member.files().iter().all(|path| self.is_own_file(path))
             && inputs::declare_all(&member.files()).is_ok();
@@ -478,7 +481,7 @@ impl Project {
         }
         let moved_tags = Self::keep_images_for_undo(model, members)?;
         let files =
-            [member.files(), Vec::from_iter(volumes.iter().map(|_| "-".to_owned()))].concat();
+            [member.files(), volumes.iter().map(|_| "-".to_owned()).collect::<Vec<_>>()].concat();
         let was_stopped = !members.iter().any(|member| member.status.starts_with("Up"));
         if was_stopped && removed.len() < members.len() {
             DOCKER.with(self.arguments(&[], &["stop"])).on_undo()?;
@@ -490,13 +493,17 @@ impl Project {
             "--pull=missing",
         ];
         // A service of a profile starts only if it is named.
-        let services = BTreeSet::from_iter(members.iter().map(|member| member.service.as_str()));
-        let call = DOCKER.with(self.arguments(
-            &files,
-            &Vec::from_iter(
-                up.into_iter().chain(options.iter().copied()).chain(["--"]).chain(services),
+        let services: BTreeSet<_> = members.iter().map(|member| member.service.as_str()).collect();
+        let call = DOCKER.with(
+            self.arguments(
+                &files,
+                &up.into_iter()
+                    .chain(options.iter().copied())
+                    .chain(["--"])
+                    .chain(services)
+                    .collect::<Vec<_>>(),
             ),
-        ));
+        );
         call.stdin(volumes.unwrap_or_default()).after_undo()?;
 
         // Other projects may use such a tag too, and must not go back with this one.
@@ -624,7 +631,7 @@ impl Simple for Project {
         let members = self.members()?;
         // The removal needs no file.
         let model = self.model(&members).ok();
-        self.restore_on_undo(&members, &Vec::from_iter(&members), &[], model.as_ref())?;
+        self.restore_on_undo(&members, &members.iter().collect::<Vec<_>>(), &[], model.as_ref())?;
         self.down().run()
     }
 

@@ -13,9 +13,11 @@ fn discover(found: &mut Listing<Finding>, name: Option<String>) {
 }
 
 fn finding(engine: Engine, name: String, inspection: &Inspection) -> Finding {
-    let (id, key) = (format!("container:{name}"), json!([name, engine]).to_string());
+    let id = format!("container:{name}");
+    let key = json!([name, engine]).to_string();
     let settings = inspection.settings(&Settings { name, engine, ..Settings::default() });
-    let summary = Vec::from_iter(settings.image.iter().chain(&settings.ports).cloned()).join(", ");
+    let summary =
+        settings.image.iter().chain(&settings.ports).cloned().collect::<Vec<_>>().join(", ");
     let finding = Finding {
         version: inspection.id(),
         ..Finding::new(Category::Containers, id.clone(), summary)
@@ -41,7 +43,7 @@ fn finding(engine: Engine, name: String, inspection: &Inspection) -> Finding {
         .uncompared_options(&settings)
         .into_iter()
         .map(|flag| format!("the option `{flag}`"));
-    let lacking = Vec::from_iter(data.chain(options)).join(", ");
+    let lacking = data.chain(options).collect::<Vec<_>>().join(", ");
     Finding { note: (!lacking.is_empty()).then_some(lacking), ..finding }
         .of("container/name", &key)
         .declared(resource)

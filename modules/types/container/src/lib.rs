@@ -125,8 +125,10 @@ fn actions(wanted: &Settings, found: &Inspection) -> Vec<Action> {
         return vec![Action::Replace];
     }
     let present = found.settings(wanted);
-    let mut actions =
-        Vec::from_iter((present.restart != wanted.restart).then_some(Action::SetRestartPolicy));
+    let mut actions: Vec<_> = (present.restart != wanted.restart)
+        .then_some(Action::SetRestartPolicy)
+        .into_iter()
+        .collect();
     actions.extend(match (wanted.running, found.status().as_str()) {
         _ if wanted.running == present.running => None,
         (false, _) => Some(Action::Stop),
@@ -146,12 +148,11 @@ fn bypasses(port: &PortBinding, rule: &DeclaredRule) -> bool {
 /// Names the data that the old and the new container can change at the same time.
 fn warn_of_shared_volumes(wanted: &Settings, old: &Inspection) {
     let declared = wanted.volumes.iter().filter_map(|text| Mount::parse(text));
-    let writable = BTreeSet::from_iter(
-        declared
-            .chain(old.anonymous_volumes())
-            .filter(|mount| !mount.is_read_only && mount.source.is_some())
-            .map(|mount| mount.text()),
-    );
+    let writable: BTreeSet<_> = declared
+        .chain(old.anonymous_volumes())
+        .filter(|mount| !mount.is_read_only && mount.source.is_some())
+        .map(|mount| mount.text())
+        .collect();
     for volume in writable {
         log::warning(&format!(
             "two containers will write to \"{volume}\" at once; if they only read it, add `:ro`"
@@ -171,16 +172,19 @@ fn warn_of_losses(wanted: &Settings, old: &Inspection) {
             mount.target == volume.target && mount.source.is_some() && mount.source != volume.source
         };
         if wanted.volumes.iter().filter_map(|text| Mount::parse(text)).any(hides) {
-            let (name, target) = (volume.source.unwrap_or_default(), volume.target);
+            let name = volume.source.unwrap_or_default();
+            let target = volume.target;
             log::warning(&format!(
                 "the present data of `{target}` is not copied to the new volume; to keep using it, write \"{name}:{target}\" in `volumes`"
             ));
         }
     }
     if old.declared_options().is_none() {
-        let flags = String::from_iter(
-            old.uncompared_options(wanted).iter().map(|flag| format!(", such as `{flag}`")),
-        );
+        let flags: String = old
+            .uncompared_options(wanted)
+            .iter()
+            .map(|flag| format!(", such as `{flag}`"))
+            .collect();
         log::warning(&format!(
             "this container was started by hand, and loses each option that the manifest lacks{flags}; compare `{} inspect {}`",
             wanted.engine.name(),
@@ -272,8 +276,8 @@ impl Container {
             .clone()
             .into_iter()
             .filter(|(name, _)| found.equal_variables.contains(name));
-        let (environment, restart) =
-            (hidden.chain(equal).collect(), Some(Restart::of_policy(&restart)));
+        let environment = hidden.chain(equal).collect();
+        let restart = Some(Restart::of_policy(&restart));
         Self {
             image,
             command,

@@ -182,7 +182,7 @@ impl Desired {
         };
         let message = format!("`{}` has another job, which would be lost", path(&self.name));
         let hint = "choose another name; to take over a file with one job, apply once with the command of that job";
-        match Vec::from_iter(jobs(text))[..] {
+        match jobs(text).collect::<Vec<_>>()[..] {
             [] => Ok(()),
             [job] if last.is_some() || self.command.is_none() || has_own_command(job) => Ok(()),
             _ => Err(unchanged(Diagnostic::at("name", message).hint(hint))),
@@ -226,8 +226,8 @@ impl Desired {
                 ..OwnedFile::new(BUSYBOX_TABLE, "command", content)
             }]);
         }
-        let (path, last) =
-            (path(&self.name), last.filter(|last| last.name == self.name).and_then(Self::job));
+        let path = path(&self.name);
+        let last = last.filter(|last| last.name == self.name).and_then(Self::job);
         let text = read_text(&path)?.unwrap_or_default();
         self.refuse_other_jobs(&text, last)?;
         let foreign = self.foreign_lines(&text, last);

@@ -102,7 +102,8 @@ impl Declared {
                 continue;
             }
             let mut variables = step.query(self, &known)?;
-            (variables["self"], variables["found"]) = (self.visible(), all.clone());
+            variables["self"] = self.visible();
+            variables["found"] = all.clone();
             match evaluate(step.found.unwrap_or_default(), &variables)? {
                 Value::Null if all.is_null() => break,
                 Value::Object(members) if all.is_null() => all = members.into(),
@@ -274,7 +275,8 @@ impl Simple for Declared {
         let Value::Object(mut found) = self.find(usize::MAX)? else { return Ok(None) };
         let mut values = self.0.clone();
         for attribute in outline().attributes.iter().filter(|attribute| !attribute.identity) {
-            let (name, secret) = (&*attribute.name, self.secret(&attribute.name));
+            let name = &*attribute.name;
+            let secret = self.secret(&attribute.name);
             let is_same = match (&attribute.form, found.remove(name)) {
                 (None, Some(value))
                     if !value.is_null() && !attribute.descriptor().kind().accepts(&value) =>

@@ -45,7 +45,8 @@ fn passed_secret(declared: &Declared, name: &str, place: TextPosition) -> Result
 
 /// Returns true if `text` ends inside a string of SQL or JSON.
 fn ends_in_string(text: &str) -> bool {
-    let (mut quote, mut characters) = (None, text.chars());
+    let mut quote = None;
+    let mut characters = text.chars();
     while let Some(character) = characters.next() {
         match (quote, character) {
             (Some('"'), '\\') => drop(characters.next()),
@@ -79,7 +80,8 @@ fn encoding(before: &str, after: &str, place: TextPosition) -> Encoding<'static>
 
 /// Converts a value to text with its secrets.
 fn text(declared: &Declared, value: Value, place: TextPosition) -> Result<Text> {
-    let (whole, mut text) = (plain_text(value)?, Text::empty());
+    let whole = plain_text(value)?;
+    let mut text = Text::empty();
     let mut rest = whole.as_str();
     while let Some((before, marked)) = rest.split_once(SECRET_MARK) {
         let (name, after) = marked.split_once(SECRET_MARK).unwrap_or_default();
@@ -95,9 +97,10 @@ fn text(declared: &Declared, value: Value, place: TextPosition) -> Result<Text> 
 /// Returns an answer as text. A server must not be able to name a secret in it.
 fn answer_text(bytes: &[u8]) -> Result<String> {
     let text = String::from_utf8_lossy(bytes);
-    match text.contains(SECRET_MARK) || text.to_lowercase().contains("\\ue000") {
-        true => Err(Error::new("the answer has the reserved character U+E000")),
-        false => Ok(text.strip_suffix('\n').unwrap_or(&text).to_owned()),
+    if text.contains(SECRET_MARK) || text.to_lowercase().contains("\\ue000") {
+        Err(Error::new("the answer has the reserved character U+E000"))
+    } else {
+        Ok(text.strip_suffix('\n').unwrap_or(&text).to_owned())
     }
 }
 
@@ -195,7 +198,8 @@ impl RequestStep {
             request = request.header(name, text(declared, value(*header)?, TextPosition::Header)?);
         }
         if let Some((user, password)) = self.user.zip(self.password) {
-            let (user, password) = (plain_text(value(user)?)?, plain_text(value(password)?)?);
+            let user = plain_text(value(user)?)?;
+            let password = plain_text(value(password)?)?;
             let secret =
                 passed_secret(declared, password.trim_matches(SECRET_MARK), TextPosition::Header)?;
             request = request.header(
@@ -271,8 +275,9 @@ impl DeclaredStep {
                 }
                 _ => {
                     if is_on_node {
-                        (finished.stdout, finished.stderr, finished.withheld) =
-                            (Vec::new(), Vec::new(), true);
+                        finished.stdout = Vec::new();
+                        finished.stderr = Vec::new();
+                        finished.withheld = true;
                     }
                     call.require_success(finished).and(Err(unexpected(0)))
                 }

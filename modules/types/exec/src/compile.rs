@@ -29,9 +29,10 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
     if parameters.has("command")? == is_shell {
         return Err(command_or_shell_error(is_shell).into());
     }
-    let command = match is_shell {
-        true => Attributes::shell(parameters)?.into_iter().collect(),
-        false => Attributes::command(parameters)?.unwrap_or_default(),
+    let command = if is_shell {
+        Attributes::shell(parameters)?.into_iter().collect()
+    } else {
+        Attributes::command(parameters)?.unwrap_or_default()
     };
     if Attributes::creates(parameters)?.is_some_and(|path| path.0.contains(['*', '?'])) {
         return Err(Diagnostic::at("creates", "`creates` is one path, and no pattern")
@@ -110,9 +111,10 @@ fn command_or_shell_error(both: bool) -> Diagnostic {
 
 /// Returns the desired state as manifest tests see it.
 pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-    let (command, shell) = match desired.shell {
-        true => (None, desired.command.first()),
-        false => (Some(&desired.command), None),
+    let (command, shell) = if desired.shell {
+        (None, desired.command.first())
+    } else {
+        (Some(&desired.command), None)
     };
     TestedState::new(&json!({
         "command": command, "shell": shell, "creates": desired.creates, "only_if": desired.only_if, "unless": desired.unless,

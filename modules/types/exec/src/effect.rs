@@ -15,7 +15,8 @@ fn plain(words: &[Word]) -> Value {
 pub fn of(desired: &Desired) -> CommandEffect {
     let variables = desired.variables().map(|(name, value)| json!([name, value.plain()]));
     let place = json!([desired.directory, Value::from_iter(variables)]);
-    let (command, unless) = (plain(&desired.command), desired.unless.as_deref().map(plain));
+    let command = plain(&desired.command);
+    let unless = desired.unless.as_deref().map(plain);
     // With a guard, any command that satisfies the guard does the same work.
     let has_guard = desired.creates.is_some() || unless.is_some();
     let id = json!([desired.creates, unless, place, (!has_guard).then_some(&command)]);
@@ -40,9 +41,12 @@ fn undo_paths(undo: &[Word], desired: &Desired) -> Vec<String> {
     arguments
         .flat_map(|text| text.split(|c: char| c.is_whitespace() || "\"';&|=".contains(c)))
         .filter(|word| !word.is_empty())
-        .map(|word| match word.starts_with('/') {
-            true => word.to_owned(),
-            false => format!("{directory}/{}", word.trim_start_matches("./")),
+        .map(|word| {
+            if word.starts_with('/') {
+                word.to_owned()
+            } else {
+                format!("{directory}/{}", word.trim_start_matches("./"))
+            }
         })
         .map(|path| path.trim_end_matches(['/', '*', '.']).to_owned())
         .filter(|path| !path.is_empty())

@@ -153,13 +153,10 @@ fn run_guard(
                 || (desired.show_output == ShowOutput::OnFailure
                     && finished.status != Status::Exited(0)
                     && !finished.stderr.is_empty());
-            for line in finished
-                .last_words(1_000)
-                .iter()
-                .filter(|_| logs_output && !desired.sensitive)
-                .flat_map(|text| text.lines())
-            {
-                log::info(&format!("`{attribute}`: {line}"));
+            if logs_output && !desired.sensitive {
+                for line in finished.last_words(1_000).unwrap_or_default().lines() {
+                    log::info(&format!("`{attribute}`: {line}"));
+                }
             }
             interpret_exit(attribute, &finished)
         }

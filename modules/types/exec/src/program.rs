@@ -46,11 +46,13 @@ impl Ids {
 }
 
 pub fn command(desired: &Desired, ids: Ids) -> Command {
-    let command = match desired.shell {
-        true => desired.command.iter().fold(Command::new(SHELL).argument("-c"), |command, word| {
-            command.argument(word.text())
-        }),
-        false => command_from_words(&desired.command),
+    let command = if desired.shell {
+        desired
+            .command
+            .iter()
+            .fold(Command::new(SHELL).argument("-c"), |command, word| command.argument(word.text()))
+    } else {
+        command_from_words(&desired.command)
     };
     Command {
         stdin: desired.stdin.as_ref().map(Word::text),
@@ -116,9 +118,10 @@ fn command_from_words(words: &[Word]) -> Command {
 
 /// Adds the settings that the command and its guards share.
 fn with_shared_settings(command: Command, desired: &Desired, ids: Ids) -> Command {
-    let command = match desired.variables().any(|(name, _)| name == "PATH") {
-        true => command,
-        false => command.variable("PATH", DEFAULT_PATH),
+    let command = if desired.variables().any(|(name, _)| name == "PATH") {
+        command
+    } else {
+        command.variable("PATH", DEFAULT_PATH)
     };
     let command = desired
         .variables()

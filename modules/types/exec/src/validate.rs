@@ -230,8 +230,9 @@ fn check_numbers(desired: &Desired) -> DefinitionResult<()> {
 
 /// Returns the maximum duration of all attempts, with the extra time for guards.
 fn worst_case_duration(desired: &Desired) -> Duration {
-    let (tries, sleep, timeout) =
-        (u64::from(desired.tries), u64::from(desired.try_sleep), u64::from(desired.timeout));
+    let tries = u64::from(desired.tries);
+    let sleep = u64::from(desired.try_sleep);
+    let timeout = u64::from(desired.timeout);
     let seconds =
         tries.saturating_mul(timeout).saturating_add(tries.saturating_sub(1).saturating_mul(sleep));
     Duration::from_secs(seconds).saturating_add(GUARD_TIME_ALLOWANCE)

@@ -89,12 +89,13 @@ fn plan_with_missing_account(desired: &Desired) -> NodeResult<CheckResult<Work>>
 }
 
 fn change(desired: &Desired, reason: String) -> NodeResult<Change> {
-    let (attribute, line) = match desired.shell {
-        true => (
+    let (attribute, line) = if desired.shell {
+        (
             "shell",
             desired.command.first().and_then(word::Word::plain).unwrap_or("(sensitive)").to_owned(),
-        ),
-        false => ("command", word::command_line(&desired.command)),
+        )
+    } else {
+        ("command", word::command_line(&desired.command))
     };
     Change::new(attribute, None, Some(Value::String(line)), reason)
 }

@@ -67,7 +67,8 @@ pub fn identity(parameters: &Parameters) -> DefinitionResult<DeclaredIdentity> {
 
 pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
     let identity = identity(parameters)?;
-    let (ensure, force) = (identity.ensure, identity.force);
+    let ensure = identity.ensure;
+    let force = identity.force;
     reject_inapplicable_attributes(parameters, ensure)?;
     let origin = source::origin(parameters)?;
     let (mode, mode_change) = match Attributes::mode(parameters)? {

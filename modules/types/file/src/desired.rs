@@ -65,9 +65,14 @@ impl Identity<'_> {
     /// directory, without a claim on it.
     pub fn footprint(&self) -> Footprint {
         let places = std::iter::once(self.path).chain(self.leads_to.iter().map(String::as_str));
-        let own = places.fold(Footprint::empty(), |own, place| self.add_path_effects(own, place));
-        let parents = directories_above(self.path).filter(|_| self.parents);
-        let own = parents.fold(own, |own, directory| own.effect(Effect::make_directory(directory)));
+        let mut own =
+            places.fold(Footprint::empty(), |own, place| self.add_path_effects(own, place));
+        if self.parents {
+            own = directories_above(self.path)
+                .map(Effect::make_directory)
+                .fold(own, Footprint::effect);
+        }
+
         let has_defaults =
             Reader::of(self.path).is_some_and(|reader| reader.has_defaults_in(self.path));
         let of_reader = (self.ensure == Ensure::File && !has_defaults)

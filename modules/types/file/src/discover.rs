@@ -61,7 +61,8 @@ fn finding(file: &File, validator: Option<Vec<String>>, is_named: bool) -> Findi
     let category = CATEGORIES.iter().find(|(_, parts)| {
         parts.split(' ').any(|part| path[path.find("/.config/").unwrap_or(0)..].starts_with(part))
     });
-    let (id, mode) = (format!("file:{path}"), format!("{:04o}", file.mode));
+    let id = format!("file:{path}");
+    let mode = format!("{:04o}", file.mode);
     let summary = if file.is_packaged { "edited" } else { "not in a package" };
     let mut finding =
         Finding::new(category.map_or(Category::Files, |entry| entry.0), id.clone(), summary)
@@ -96,8 +97,8 @@ fn finding(file: &File, validator: Option<Vec<String>>, is_named: bool) -> Findi
             attributes = json!({ "path": path, "ensure": "absent" });
         }
         FileKind::Tree { files, changed } => {
-            (finding.summary, finding.version) =
-                (format!("{files} files, not in a package"), changed.to_string());
+            finding.summary = format!("{files} files, not in a package");
+            finding.version = changed.to_string();
             return finding
                 .not_exported("declare this directory with the type `archive`, `git` or `pip`");
         }
@@ -137,7 +138,7 @@ fn finding(file: &File, validator: Option<Vec<String>>, is_named: bool) -> Findi
 }
 
 fn validator(path: &str) -> Option<Vec<String>> {
-    let command = match Vec::from_iter(path.split('/'))[..] {
+    let command = match path.split('/').collect::<Vec<_>>()[..] {
         ["", "etc", "postgresql", version, cluster, "postgresql.conf" | "conf.d", ..] => {
             format!(
                 "/usr/lib/postgresql/{version}/bin/postgres -C port -D /etc/postgresql/{version}/{cluster}"
@@ -150,7 +151,7 @@ fn validator(path: &str) -> Option<Vec<String>> {
 
 /// Returns the name that a service has by convention, if it reads this file.
 fn service_of(path: &str) -> Option<&str> {
-    let name = match Vec::from_iter(path.split('/'))[1..] {
+    let name = match path.split('/').collect::<Vec<_>>()[1..] {
         ["etc", "systemd", "system", unit, ..] => return Some(unit.trim_end_matches(".d")),
         ["etc", "sysctl.conf" | "sysctl.d", ..] => "systemd-sysctl",
         // cron needs no restart, and that of Docker would stop the containers.

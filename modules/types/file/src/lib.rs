@@ -115,8 +115,8 @@ impl StateType for File {
 
     fn read(declared: &Desired, context: &Context) -> NodeResult<CheckedState> {
         let concrete = concrete::resolve(declared)?;
-        let (lacks_source, mut desired) =
-            (concrete.is_none(), concrete.unwrap_or_else(|| declared.clone()));
+        let lacks_source = concrete.is_none();
+        let mut desired = concrete.unwrap_or_else(|| declared.clone());
         if context.precedes_removal() {
             concrete::use_recorded_content(&mut desired, context);
         }

@@ -25,7 +25,8 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     let mut semantics = Semantics::new(desired.identity().footprint(), TIMEOUT)
         .capability("files.read")
         .capability("files.write");
-    let (owner, group) = (desired.owner.as_ref(), desired.group.as_ref());
+    let owner = desired.owner.as_ref();
+    let group = desired.group.as_ref();
     let added = desired
         .mode_change
         .as_ref()

@@ -68,7 +68,10 @@ impl Desired {
             }
             ([one], _) if one.kind == self.kind() => Ok(true),
             _ => {
-                let kinds = Vec::from_iter(found.iter().map(|signature| signature.kind.as_str()))
+                let kinds = found
+                    .iter()
+                    .map(|signature| signature.kind.as_str())
+                    .collect::<Vec<_>>()
                     .join("`, `");
                 Err(Diagnostic::at("device", format!("`{device}` holds `{kinds}`, so it is not formatted"))
                     .hint(format!("check it with `lsblk -f {device}`; if you need nothing on the device, `blkdiscard --force --zeroout {device}` erases all of it")))
@@ -105,7 +108,8 @@ impl Definition for Filesystem {
 
     /// The keys of the claims are the sources by which a `mount` finds this resource.
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        let (device, label) = (Desired::device(parameters)?.0, Desired::label(parameters)?);
+        let device = Desired::device(parameters)?.0;
+        let label = Desired::label(parameters)?;
         let is_device =
             device.starts_with("/dev/") && device.chars().all(|c| c.is_ascii_graphic() && c != '*');
         require(is_device, "device", "must be a path in `/dev`, without spaces")?;
@@ -156,12 +160,13 @@ impl ResourceType for Filesystem {
             }
             found => found.before_change("use the device")?,
         };
-        Ok(match desired.is_among(&found).map_err(unchanged)? {
-            true => CheckResult::InSync(Reading::default()),
-            false => CheckResult::NeedsApply(Needed {
+        Ok(if desired.is_among(&found).map_err(unchanged)? {
+            CheckResult::InSync(Reading::default())
+        } else {
+            CheckResult::NeedsApply(Needed {
                 irreversible: Some("a file system is never erased".to_owned()),
                 ..Needed::new(Action::Create, desired.creation()?, ())
-            }),
+            })
         })
     }
 

@@ -164,7 +164,8 @@ impl Desired {
     /// Returns a script for `nft` that replaces the whole table in one step. Deleting needs an
     /// existing table.
     fn script(&self) -> Option<String> {
-        let (name, table) = (&self.name.0, self.table(&format!("  {INCLUDE}"))?);
+        let name = &self.name.0;
+        let table = self.table(&format!("  {INCLUDE}"))?;
         Some(format!(
             "table inet {name}\ndelete table inet {name}\ntable inet {name} {{\n{table}\n}}\n"
         ))

@@ -71,7 +71,8 @@ impl Frontend {
             });
         }
         let is_on = ufw::is_enabled()?;
-        let (is_loaded, incoming) = (is_on && ufw::is_loaded()?, Some(ufw::incoming_policy()?));
+        let is_loaded = is_on && ufw::is_loaded()?;
+        let incoming = Some(ufw::incoming_policy()?);
         Ok(Self { is_installed: ufw::is_installed()?, is_on, is_loaded, starts_at_boot, incoming })
     }
 

@@ -145,7 +145,10 @@ fn without_declared_rules(table: &str, chain: &str) -> String {
     };
     let is_foreign =
         |line: &&str| line.rfind(" comment \"").is_none_or(|start| !chain.contains(&line[start..]));
-    format!("{before}{}{after}", Vec::from_iter(rules.split('\n').filter(is_foreign)).join("\n"))
+    format!(
+        "{before}{}{after}",
+        rules.split('\n').filter(is_foreign).collect::<Vec<_>>().join("\n")
+    )
 }
 
 /// Names each port in use that the firewall closes. A firewall that `is_new` also names each that it cannot close.
@@ -251,7 +254,8 @@ impl LiveTable {
                 .map(|line| line.trim().to_owned())
                 .collect()
         };
-        let (found, declared) = (lines(&self.rules), lines(&self.declared));
+        let found = lines(&self.rules);
+        let declared = lines(&self.declared);
         let extra = found.iter().find(|line| !declared.contains(line)).cloned();
         let missing = declared.iter().find(|line| !found.contains(line)).cloned();
         (extra, missing)
@@ -394,7 +398,8 @@ impl StateType for Firewall {
     }
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
-        let (name, mut progress) = (&desired.name, Progress::new());
+        let name = &desired.name;
+        let mut progress = Progress::new();
         if let Some(frontend) = &state.frontend {
             return frontend
                 .apply(desired)
@@ -416,7 +421,8 @@ impl StateType for Firewall {
         let mut found = state.files.clone();
         if has_unit && owned_files::action(desired.ensure, &found) == Action::Create {
             // The start of the unit would load the table without the rules that have no file yet. So it gets an empty file.
-            let ([unit, _], [table, _]) = (desired.files(), desired::paths(name));
+            let [unit, _] = desired.files();
+            let [table, _] = desired::paths(name);
             owned_files::apply(
                 &[unit, runtime_sdk::OwnedFile::text(table, "rules", Some("\n".to_owned()))],
                 &found,

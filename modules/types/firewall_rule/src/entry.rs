@@ -33,9 +33,8 @@ pub fn network(text: &str) -> Option<String> {
 
 /// Returns sources in their one spelling. Other texts stay as they are.
 pub fn normal_sources<'s>(sources: impl Iterator<Item = &'s str>) -> BTreeSet<String> {
-    let mut normal = BTreeSet::from_iter(
-        sources.map(|source| network(source).unwrap_or_else(|| source.to_owned())),
-    );
+    let mut normal: BTreeSet<_> =
+        sources.map(|source| network(source).unwrap_or_else(|| source.to_owned())).collect();
     if normal.contains(ANY_V4) && normal.contains(ANY_V6) {
         normal.retain(|source| source != ANY_V4 && source != ANY_V6);
         normal.insert(ANY.to_owned());
@@ -67,8 +66,11 @@ pub struct Entry {
 
 impl Entry {
     pub fn new(rule: &Rule, source: &str, words: Vec<String>) -> Self {
-        let ports =
-            Vec::from_iter(rule.ports().map(|ports| (ports, rule.protocol_name().to_owned())));
+        let ports: Vec<_> = rule
+            .ports()
+            .map(|ports| (ports, rule.protocol_name().to_owned()))
+            .into_iter()
+            .collect();
         Self {
             action: rule.action,
             ports,
@@ -147,7 +149,10 @@ mod tests {
             ("1.2.3.4/0", "0.0.0.0/0"),
             ("10.0.0.0/33", "10.0.0.0/33"),
         ] {
-            assert_eq!(Vec::from_iter(normal_sources(sources.split(' '))).join(" "), expected);
+            assert_eq!(
+                normal_sources(sources.split(' ')).into_iter().collect::<Vec<_>>().join(" "),
+                expected
+            );
         }
     }
 }

@@ -57,7 +57,7 @@ fn service_ports(name: &str) -> Result<Vec<(String, String)>> {
 
 /// Parses a rich rule. Returns `None` for other lines, and for rules that are not about ports.
 fn parse_rich_rule(text: &str, interface: Option<String>) -> Option<Entry> {
-    let words = Vec::from_iter(text.strip_prefix("rule ")?.split(' '));
+    let words: Vec<_> = text.strip_prefix("rule ")?.split(' ').collect();
     let action = [Action::Allow, Action::Deny, Action::Reject]
         .into_iter()
         .find(|action| words.contains(&action.verdict()))?;
@@ -82,7 +82,8 @@ fn parse_rich_rule(text: &str, interface: Option<String>) -> Option<Entry> {
             }
             Some(("protocol", protocol)) => entry.ports.last_mut()?.1 = protocol.to_owned(),
             Some(("name", service)) if *before == "service" => {
-                (entry.ports, entry.is_special) = (service_ports(service).ok()?, true);
+                entry.ports = service_ports(service).ok()?;
+                entry.is_special = true;
             }
             None if ["source", "port", action.verdict()].contains(word) => {}
             _ => entry.is_special = true,
@@ -108,10 +109,10 @@ impl Zone {
                 is_special: false,
                 words: vec![word],
             };
-            let mut entries = Vec::from_iter(
-                zone.lines()
-                    .filter_map(|line| parse_rich_rule(line.trim(), rule.interface.clone())),
-            );
+            let mut entries: Vec<_> = zone
+                .lines()
+                .filter_map(|line| parse_rich_rule(line.trim(), rule.interface.clone()))
+                .collect();
             for (ports, protocol) in
                 field(zone, "ports").into_iter().filter_map(|port| port.split_once('/'))
             {
@@ -171,7 +172,8 @@ impl Store for Zone {
     }
 
     fn entry(&self, rule: &Rule, source: &str) -> Entry {
-        let (ports, protocol) = (rule.ports(), rule.protocol_name());
+        let ports = rule.ports();
+        let protocol = rule.protocol_name();
         // firewalld does not list a port that lies in one of its ranges.
         let target = Entry::new(rule, source, Vec::new());
         let is_in_range = self
@@ -195,7 +197,7 @@ impl Store for Zone {
         ];
         let text = format!(
             "rich-rule=rule {} {}",
-            Vec::from_iter(parts.into_iter().flatten()).join(" "),
+            parts.into_iter().flatten().collect::<Vec<_>>().join(" "),
             rule.action.verdict()
         );
         Entry { interface: self.interface.clone(), ..Entry::new(rule, source, vec![text]) }

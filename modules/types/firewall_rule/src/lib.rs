@@ -179,9 +179,8 @@ impl Rule {
             let is_missing = |source: &&String| {
                 !entries.iter().any(|entry| entry.belongs_to(self) && entry.source == **source)
             };
-            let missing = Vec::from_iter(
-                wanted.iter().filter(is_missing).map(|source| store.entry(self, source)),
-            );
+            let missing: Vec<_> =
+                wanted.iter().filter(is_missing).map(|source| store.entry(self, source)).collect();
             // ufw keeps only one action for the same packets.
             let opposite =
                 entries.iter().filter(|entry| missing.iter().any(|new| entry.is_opposite_of(new)));

@@ -47,10 +47,12 @@ fn table() -> Result<String> {
 
 /// Returns the stored sources. A second, empty set follows if the file or the kernel has other rules.
 pub fn sources(rule: &Rule) -> Result<Vec<BTreeSet<String>>> {
-    let (table, stored) = (table()?, read_file(&path(rule))?.unwrap_or_default());
-    let sources = BTreeSet::from_iter(
-        stored.lines().filter_map(|line| Some(line.strip_prefix(SOURCE_PREFIX)?.to_owned())),
-    );
+    let table = table()?;
+    let stored = read_file(&path(rule))?.unwrap_or_default();
+    let sources: BTreeSet<_> = stored
+        .lines()
+        .filter_map(|line| Some(line.strip_prefix(SOURCE_PREFIX)?.to_owned()))
+        .collect();
     warn_of_own_chains(rule, &table);
     // A new firewall has put the rule in force, but the rule exists only with its file.
     if stored.is_empty() && !rule.from.is_empty() {
@@ -58,7 +60,7 @@ pub fn sources(rule: &Rule) -> Result<Vec<BTreeSet<String>>> {
     }
     let comment = declared(rule, &sources).comment();
     let own_lines = |rules: &str| {
-        Vec::from_iter(rules.lines().filter(|line| line.ends_with(&comment)).map(str::to_owned))
+        rules.lines().filter(|line| line.ends_with(&comment)).map(str::to_owned).collect::<Vec<_>>()
     };
     let is_in_force = stored == declared(rule, &sources).text()
         && own_lines(&table)
@@ -96,7 +98,8 @@ fn names_port(table: &str, port: u16) -> bool {
 /// Warns of a hand-written rule in the table that lets in more than `rule` does.
 fn warn_of_own_chains(rule: &Rule, table: &str) {
     let Some((before, _, after)) = nftables::split_at_chain(table) else { return };
-    let (others, jump) = (format!("{before}{after}"), format!("jump {CHAIN}"));
+    let others = format!("{before}{after}");
+    let jump = format!("jump {CHAIN}");
     let (relevant, advice) = match rule.action {
         Action::Allow if rule.from.contains(ANY) => return,
         Action::Allow => (others.as_str(), "delete it".to_owned()),

@@ -22,7 +22,7 @@ pub fn load() -> Result<()> {
 fn from_hex(hex: &str) -> String {
     let bytes = (0..hex.len() / 2)
         .filter_map(|index| u8::from_str_radix(hex.get(2 * index..2 * index + 2)?, 16).ok());
-    String::from_utf8_lossy(&Vec::from_iter(bytes)).into_owned()
+    String::from_utf8_lossy(&bytes.into_iter().collect::<Vec<_>>()).into_owned()
 }
 
 /// Returns the arguments of `ufw` for a rule. `target` is a pair such as `port 80` or `app OpenSSH`.
@@ -49,7 +49,7 @@ fn parse(tuple: &str) -> Option<Entry> {
     if comment == firewalls::ufw::EARLY_MARK {
         return None;
     }
-    let fields = Vec::from_iter(tuple.split(' '));
+    let fields: Vec<_> = tuple.split(' ').collect();
     let [word, protocol, ports, destination, source_ports, source, ref app @ .., direction] =
         fields[..]
     else {
@@ -89,10 +89,10 @@ fn parse(tuple: &str) -> Option<Entry> {
 
 /// Returns the rules of one family as `ufw status numbered` counts them: the ports of an application are one rule.
 fn numbered(file: &str) -> Vec<Option<Entry>> {
-    let mut tuples =
-        Vec::from_iter(file.lines().filter_map(|line| line.strip_prefix("### tuple ### ")));
+    let mut tuples: Vec<_> =
+        file.lines().filter_map(|line| line.strip_prefix("### tuple ### ")).collect();
     let application = |tuple: &str| {
-        let fields = Vec::from_iter(tuple.split(" comment=").next().unwrap_or(tuple).split(' '));
+        let fields: Vec<_> = tuple.split(" comment=").next().unwrap_or(tuple).split(' ').collect();
         (fields.len() == 9).then(|| fields[3..].join(" "))
     };
     tuples.dedup_by(|later, earlier| {
@@ -105,11 +105,12 @@ fn numbered(file: &str) -> Vec<Option<Entry>> {
 /// to its own place, and a new one that allows comes before the rules of others that close its port.
 fn place(entry: &Entry, families: &[Vec<Option<Entry>>]) -> Vec<String> {
     let family = usize::from(entry.source.contains(':')).min(families.len() - 1);
-    let (rules, earlier) = (&families[family], if family == 1 { families[0].len() } else { 0 });
+    let rules = &families[family];
+    let earlier = if family == 1 { families[0].len() } else { 0 };
     let position = |test: &dyn Fn(&Entry) -> bool| {
         rules.iter().position(|rule| rule.as_ref().is_some_and(test))
     };
-    let same_words = Vec::from_iter(entry.words.iter().map(|word| word.replace(ANY_V4, ANY)));
+    let same_words: Vec<_> = entry.words.iter().map(|word| word.replace(ANY_V4, ANY)).collect();
     let own = position(&|rule| {
         rule.words.iter().map(|word| word.replace(ANY_V4, ANY)).eq(same_words.iter().cloned())
     });
@@ -182,23 +183,21 @@ impl Store for Rules {
     }
 
     fn entry(&self, rule: &Rule, source: &str) -> Entry {
-        let (entry, ports) = (
-            Entry::new(rule, source, Vec::new()),
-            rule.ports().map(|ports| ports.replace('-', ":")),
-        );
-        let target = Vec::from_iter(
-            ports
-                .iter()
-                .flat_map(|ports| [("port", ports.as_str()), ("proto", rule.protocol_name())]),
-        );
+        let entry = Entry::new(rule, source, Vec::new());
+        let ports = rule.ports().map(|ports| ports.replace('-', ":"));
+        let target: Vec<_> = ports
+            .iter()
+            .flat_map(|ports| [("port", ports.as_str()), ("proto", rule.protocol_name())])
+            .collect();
         Entry { words: words(rule.action.word(), &entry, &target, MARK), ..entry }
     }
 
     fn call(&self, entry: &Entry, adds: bool) -> Result<Call> {
         let read = |family: &&str| Ok(numbered(&stored_rules(family)?));
-        let start = match adds {
-            true => place(entry, &families()?.iter().map(read).collect::<Result<Vec<_>>>()?),
-            false => vec!["delete".to_owned()],
+        let start = if adds {
+            place(entry, &families()?.iter().map(read).collect::<Result<Vec<_>>>()?)
+        } else {
+            vec!["delete".to_owned()]
         };
         Ok(UFW.with([start, entry.words.clone()].concat()))
     }
@@ -211,9 +210,9 @@ mod tests {
     #[test]
     fn rules_get_their_place() {
         let file = |tuples: &[&str]| {
-            numbered(&String::from_iter(
-                tuples.iter().map(|tuple| format!("### tuple ### {tuple}\n")),
-            ))
+            numbered(
+                &tuples.iter().map(|tuple| format!("### tuple ### {tuple}\n")).collect::<String>(),
+            )
         };
         let families = [
             file(&[
@@ -254,7 +253,7 @@ mod tests {
         ];
         let entries = join(tuples.into_iter().filter_map(parse).collect(), true);
         assert_eq!(
-            Vec::from_iter(entries.iter().map(|entry| entry.words.join(" "))),
+            entries.iter().map(|entry| entry.words.join(" ")).collect::<Vec<_>>(),
             [
                 "allow in from any to any app OpenSSH",
                 "limit in on eth0 from 10.0.0.0/8 to any port 80,8000:8100 proto tcp comment hi",

@@ -211,7 +211,8 @@ impl Simple for Checkout {
         if !self.update {
             return Ok(Some(self.clone()));
         }
-        let (changed, is_current) = (self.first_lines(CHANGED_FILES)?, self.resolve()?.1 == head);
+        let changed = self.first_lines(CHANGED_FILES)?;
+        let is_current = self.resolve()?.1 == head;
         if let Some(files) = changed.as_ref()
             && !self.force
         {

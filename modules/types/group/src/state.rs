@@ -59,7 +59,11 @@ impl StateType for Group {
             members: declared.map(|declared| {
                 let unwanted =
                     group.hidden_members.into_iter().filter(|member| !declared.contains(member));
-                Vec::from_iter(BTreeSet::from_iter(unwanted.chain(group.members)))
+                unwanted
+                    .chain(group.members)
+                    .collect::<BTreeSet<_>>()
+                    .into_iter()
+                    .collect::<Vec<_>>()
             }),
             local: group.local,
         });
@@ -109,7 +113,9 @@ impl StateType for Group {
         if identity(&now) != identity(checked) {
             return refuse("name", "the group changed after the check", "apply again");
         }
-        let (name, id, members) = (&desired.name.0, desired.gid.map(|gid| gid.0), members(desired));
+        let name = &desired.name.0;
+        let id = desired.gid.map(|gid| gid.0);
+        let members = members(desired);
         let (step, result) = match (desired.ensure, now.group) {
             (Presence::Absent, _) => ("remove the group", accounts::delete_group(name)),
             (_, None) => {
@@ -152,8 +158,8 @@ fn refuse<T>(attribute: &str, message: &str, hint: &str) -> NodeResult<T> {
 
 /// Returns each managed attribute that differs from `found`, or all of them for a new group.
 fn differences(desired: &Desired, found: Option<&ObservedGroup>) -> NodeResult<Vec<Change>> {
-    let mut changes =
-        Vec::from_iter(found.is_none().then(|| desired.ensure.change("does not exist")));
+    let mut changes: Vec<_> =
+        found.is_none().then(|| desired.ensure.change("does not exist")).into_iter().collect();
     let mut add = |attribute, before, after, reason: &str| {
         let reason = if found.is_some() { reason } else { "set on creation" };
         changes.push(Change::new(attribute, before, Some(after), reason));

@@ -285,9 +285,10 @@ impl Desired {
             if self.locale.is_some() { semantics.capability("files.secrets") } else { semantics };
         let semantics =
             if self.timezone.is_some() { semantics.capability("files.links") } else { semantics };
-        let semantics = match self.needs_installed_locale() {
-            true => semantics.capability("processes.query").query(list_locales()),
-            false => semantics,
+        let semantics = if self.needs_installed_locale() {
+            semantics.capability("processes.query").query(list_locales())
+        } else {
+            semantics
         };
         if self.hostname.is_none() {
             return Ok(semantics);

@@ -175,7 +175,8 @@ impl Simple for KernelModule {
 
     /// The file for the boot comes last, so that it names only a module that can be loaded.
     fn set(&self, _found: Option<&Self>) -> Result<()> {
-        let ([load_path, options_path], [load, lines]) = (self.paths(), self.texts());
+        let [load_path, options_path] = self.paths();
+        let [load, lines] = self.texts();
         DIRECTORIES.iter().try_for_each(|directory| make_directory(directory, "root"))?;
         write_file(&options_path, lines.unwrap_or_default())?;
         if load.is_none() {

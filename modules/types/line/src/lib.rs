@@ -212,7 +212,7 @@ fn replaced_lines(
     line: &str,
 ) -> Result<Vec<usize>, Diagnostic> {
     let is_active = |index: &usize| !is_comment(&lines[*index]);
-    let active = Vec::from_iter(matches.iter().copied().filter(is_active));
+    let active: Vec<_> = matches.iter().copied().filter(is_active).collect();
     if let Some([first, second]) = active
         .windows(2)
         .find(|pair| !lines[pair[0]].split_whitespace().eq(lines[pair[1]].split_whitespace()))
@@ -224,10 +224,9 @@ fn replaced_lines(
         );
         return Err(Diagnostic::at("pattern", message).hint("make the pattern match one line, or write its `[section]` in `after`; to change all lines, use `replacement`"));
     }
-    let own = Vec::from_iter(
-        matches.iter().copied().filter(|index| is_active(index) || lines[*index] == line),
-    );
-    Ok(if own.is_empty() { Vec::from_iter(matches.last().copied()) } else { own })
+    let own: Vec<_> =
+        matches.iter().copied().filter(|index| is_active(index) || lines[*index] == line).collect();
+    Ok(if own.is_empty() { matches.last().copied().into_iter().collect::<Vec<_>>() } else { own })
 }
 
 /// Replaces each match in these lines. Fails if each run would change them again.
@@ -285,7 +284,8 @@ impl Definition for Line {
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        let (path, validate) = (Desired::path(parameters)?, Desired::validate(parameters)?);
+        let path = Desired::path(parameters)?;
+        let validate = Desired::validate(parameters)?;
         let part = part_names(
             Desired::line(parameters)?.as_ref(),
             Desired::pattern(parameters)?.as_deref(),
@@ -391,8 +391,9 @@ impl TextFileType for Line {
     }
 
     fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
-        let (mut lines, line, pattern) =
-            (Lines::of(text), desired.text(), desired.parsed_pattern()?);
+        let mut lines = Lines::of(text);
+        let line = desired.text();
+        let pattern = desired.parsed_pattern()?;
         let section = desired.section_range(&lines.list);
         if let Some((pattern, replacement)) = pattern.as_ref().zip(desired.replacement.as_ref()) {
             // A removal cannot know the earlier text.
@@ -417,7 +418,7 @@ impl TextFileType for Line {
             (desired.line.is_some() && is_same(&lines.list[*index]))
                 || matches.binary_search(index).is_ok()
         };
-        let mut found = Vec::from_iter(section.clone().filter(is_own));
+        let mut found: Vec<_> = section.clone().filter(is_own).collect();
         if desired.ensure == Presence::Present {
             found = replaced_lines(&lines.list, &found, line)?;
         }
@@ -447,7 +448,8 @@ impl TextFileType for Line {
 
     /// Somebody else has added a copy of the line, and `absent` would remove both.
     fn reason_to_stay(desired: &Desired, text: &str) -> Option<String> {
-        let (lines, line) = (Lines::of(text).list, desired.text());
+        let lines = Lines::of(text).list;
+        let line = desired.text();
         let copies = lines[desired.section_range(&lines)].iter().filter(|other| *other == line);
         (copies.count() > 1 && Access::of_lines(&desired.path, line).is_none())
             .then(|| format!("`{}` has the line once more", desired.path.0))

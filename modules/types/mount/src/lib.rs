@@ -75,7 +75,8 @@ impl Definition for Mount {
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        let (path, live) = (Attributes::path(parameters)?.0, Attributes::live(parameters)?);
+        let path = Attributes::path(parameters)?.0;
+        let live = Attributes::live(parameters)?;
         let missing = |attribute| {
             Diagnostic::at(
                 attribute,
@@ -252,7 +253,8 @@ impl StateType for Mount {
     type State = State;
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
-        let (path, table) = (desired.path.as_bytes(), fstab_file().read()?);
+        let path = desired.path.as_bytes();
+        let table = fstab_file().read()?;
         let device = desired.entry.as_ref().map_or("", |entry| &entry.device);
         // The host refuses paths that another user could redirect. Removing an entry from the table
         // follows none.
@@ -303,7 +305,8 @@ impl StateType for Mount {
             is_same => is_same.before_change("compare the mount points of the table"),
         };
         let plain = desired.without_aliases(text, is_same)?;
-        let (edited, has_other_options) = (desired.edit(&plain), desired.changes_options(&plain));
+        let edited = desired.edit(&plain);
+        let has_other_options = desired.changes_options(&plain);
         let entry = edited == text;
         let had_entry = Desired { entry: None, ..desired.clone() }.edit(&plain) != plain;
         let has_files = displaces_files
@@ -340,13 +343,13 @@ impl StateType for Mount {
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-        let mut changes = Vec::from_iter(
-            state
-                .overridden
-                .as_deref()
-                .map(|reason| Change::new("path", None, None, reason))
-                .transpose()?,
-        );
+        let mut changes: Vec<_> = state
+            .overridden
+            .as_deref()
+            .map(|reason| Change::new("path", None, None, reason))
+            .transpose()?
+            .into_iter()
+            .collect();
         if !state.entry {
             let change = Change::new("device", None, None, format!("`{FSTAB_PATH}` differs"))?;
             changes.push(change.content(FSTAB_PATH.as_bytes(), text_file::content(&state.edited)));
@@ -410,7 +413,8 @@ impl StateType for Mount {
     /// Changes `/etc/fstab` last, so that a file system that cannot be mounted does not stop the
     /// next boot.
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
-        let (path, mut progress) = (&desired.path, Progress::new());
+        let path = &desired.path;
+        let mut progress = Progress::new();
         let step = MountStep::needed(desired, state);
         if matches!(step, Some(MountStep::Unmount | MountStep::Replace)) {
             progress.run("unmount the file system", &desired::unmount(path))?;

@@ -102,8 +102,10 @@ impl User {
     /// so that a failure takes nothing away.
     fn grant_statements(&self, found: &Grants, has_wildcards: bool) -> String {
         let Some(wanted) = &self.grants else { return String::new() };
-        let (account, none) = (self.account(), BTreeSet::new());
-        let (mut granting, mut revoking) = (String::new(), String::new());
+        let account = self.account();
+        let none = BTreeSet::new();
+        let mut granting = String::new();
+        let mut revoking = String::new();
         for key in found.keys().chain(wanted.keys()).collect::<BTreeSet<_>>() {
             let [found, wanted] = [found, wanted].map(|grants| grants.get(key).unwrap_or(&none));
             let on = if key == ROLES {
@@ -289,22 +291,22 @@ impl Simple for User {
         let hash = (!has_other && !is_expired).then_some(hash);
         let grants =
             self.grants.as_ref().map(|wanted| self.found_grants(&server, wanted)).transpose()?;
-        let (password, locked) =
-            (self.password.if_matches(hash)?, Some(definition.contains("ACCOUNT LOCK")));
+        let password = self.password.if_matches(hash)?;
+        let locked = Some(definition.contains("ACCOUNT LOCK"));
         let require_ssl =
             Some(definition.contains(" REQUIRE ") && !definition.contains(" REQUIRE NONE"));
         Ok(Some(Self { password, locked, grants, require_ssl, ..self.clone() }))
     }
 
     fn set(&self, found: Option<&Self>) -> Result<()> {
-        let (server, account) = (Server::at(&self.socket)?, self.account());
+        let server = Server::at(&self.socket)?;
+        let account = self.account();
         let verb = if found.is_some() { "ALTER" } else { "CREATE" };
         let mut script = Text::from(format!("{verb} USER {account} "));
-        let (scheme, with_hash, with_socket) = match server.is_mariadb {
-            true => (Scheme::MysqlNative, "VIA mysql_native_password USING", "VIA unix_socket"),
-            false => {
-                (Scheme::MysqlCachingSha2, "WITH caching_sha2_password AS", "WITH auth_socket")
-            }
+        let (scheme, with_hash, with_socket) = if server.is_mariadb {
+            (Scheme::MysqlNative, "VIA mysql_native_password USING", "VIA unix_socket")
+        } else {
+            (Scheme::MysqlCachingSha2, "WITH caching_sha2_password AS", "WITH auth_socket")
         };
         match (&self.password, found) {
             (None, None) => script = script.plain(format!("IDENTIFIED {with_socket}")),
@@ -341,7 +343,8 @@ impl Simple for User {
     }
 
     fn delete(&self) -> Result<()> {
-        let (server, account) = (Server::at(&self.socket)?, self.account());
+        let server = Server::at(&self.socket)?;
+        let account = self.account();
         if !server.is_mariadb {
             runtime_sdk::log::warning(
                 "MySQL keeps the open sessions of this account; end them with `KILL`",

@@ -78,9 +78,10 @@ impl Environment {
 
     /// Returns a call of `pip install` that may reach the index.
     fn install(&self, arguments: &[&str]) -> Call {
-        let mut source = match self.index.starts_with('/') {
-            true => vec!["install", "--no-index", "--find-links", &self.index],
-            false => vec!["install", "--index-url", &self.index],
+        let mut source = if self.index.starts_with('/') {
+            vec!["install", "--no-index", "--find-links", &self.index]
+        } else {
+            vec!["install", "--index-url", &self.index]
         };
         source.extend(self.upgrade.then_some("--upgrade"));
         self.servers()
@@ -99,11 +100,10 @@ impl Environment {
     /// Returns true if an installation with these arguments has nothing to do. Only `upgrade` asks the index.
     fn satisfies(&self, requirements: &[&str]) -> Result<bool> {
         let arguments = [&["--dry-run", "--quiet", "--report=-"], requirements].concat();
-        let finished = match self.upgrade {
-            true => self.install(&arguments).try_query()?,
-            false => {
-                self.pip(&[&["install", "--no-index"], &arguments[..]].concat()).try_query()?
-            }
+        let finished = if self.upgrade {
+            self.install(&arguments).try_query()?
+        } else {
+            self.pip(&[&["install", "--no-index"], &arguments[..]].concat()).try_query()?
         };
         let report = serde_json::from_slice::<Value>(&finished.stdout).unwrap_or_default();
         Ok(finished.status == Status::Exited(0)

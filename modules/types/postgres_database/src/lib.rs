@@ -109,7 +109,8 @@ impl Simple for Database {
     }
 
     fn set(&self, found: Option<&Self>) -> Result<()> {
-        let (name, owner) = (identifier(&self.name), self.owner.as_deref().map(identifier));
+        let name = identifier(&self.name);
+        let owner = self.owner.as_deref().map(identifier);
         if found.is_none() {
             let mut script = format!("CREATE DATABASE {name}");
             script.extend(owner.map(|owner| format!(" OWNER {owner}")));

@@ -59,7 +59,8 @@ impl Grant {
                 .map(|template| template.replacen("NAME", column, 1))
                 .collect()
         };
-        let (tables, has_defaults) = (named("relname"), self.name.is_none());
+        let tables = named("relname");
+        let has_defaults = self.name.is_none();
         let relations = |kinds: &str, word: &str, [letter, default_letter]: [char; 2]| {
             format!(
                 "SELECT '', '{word} ' || c.oid::regclass, relacl, '{letter}' FROM pg_class c, {schema}
@@ -201,9 +202,13 @@ impl Simple for Grant {
     fn normalize(attribute: &str, value: Value) -> Value {
         match (attribute, value) {
             ("privileges", Value::Array(words)) if words.iter().all(Value::is_string) => {
-                Value::from_iter(BTreeSet::from_iter(
-                    words.iter().filter_map(Value::as_str).map(str::to_lowercase),
-                ))
+                Value::from_iter(
+                    words
+                        .iter()
+                        .filter_map(Value::as_str)
+                        .map(str::to_lowercase)
+                        .collect::<BTreeSet<_>>(),
+                )
             }
             (_, value) => value,
         }
@@ -294,11 +299,13 @@ impl Simple for Grant {
             return Ok(Some(self.clone()));
         }
         let held: BTreeSet<&String> = rows.iter().flat_map(|[held, _]| held).collect();
-        let describe =
-            |privilege: &String| match rows.iter().all(|[held, _]| held.contains(privilege)) {
-                true => privilege.clone(),
-                false => format!("{privilege} on some"),
-            };
+        let describe = |privilege: &String| {
+            if rows.iter().all(|[held, _]| held.contains(privilege)) {
+                privilege.clone()
+            } else {
+                format!("{privilege} on some")
+            }
+        };
         let has_all = self.privileges.contains("all")
             && !rows.is_empty()
             && rows.iter().all(|[held, all]| held == all);

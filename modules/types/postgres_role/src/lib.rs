@@ -168,8 +168,8 @@ impl Simple for Role {
     }
 
     fn set(&self, found: Option<&Self>) -> Result<()> {
-        let (name, verb) =
-            (identifier(&self.name), if found.is_some() { "ALTER" } else { "CREATE" });
+        let name = identifier(&self.name);
+        let verb = if found.is_some() { "ALTER" } else { "CREATE" };
         let flags = [
             (self.login.or(found.is_none().then_some(true)), "LOGIN"),
             (self.superuser, "SUPERUSER"),
@@ -178,9 +178,10 @@ impl Simple for Role {
             (self.replication, "REPLICATION"),
             (self.bypass_row_security, "BYPASSRLS"),
         ];
-        let flags = Vec::from_iter(flags.into_iter().filter_map(|(is_set, flag)| {
-            Some(format!("{}{flag}", if is_set? { "" } else { "NO" }))
-        }));
+        let flags: Vec<_> = flags
+            .into_iter()
+            .filter_map(|(is_set, flag)| Some(format!("{}{flag}", if is_set? { "" } else { "NO" })))
+            .collect();
         let mut script = Text::from(format!("BEGIN; {verb} ROLE {name} {}", flags.join(" ")));
         if let Some(password) = self.password.as_ref()
             && found.is_none_or(|found| found.password.is_none())
@@ -203,7 +204,8 @@ impl Simple for Role {
 
     /// Access ends first, so also for a role that owns something and cannot be dropped.
     fn delete(&self) -> Result<()> {
-        let (name, text) = (identifier(&self.name), literal(&self.name));
+        let name = identifier(&self.name);
+        let text = literal(&self.name);
         let script = self.sql(format!("{RESTORING_SCRIPT} WHERE rolname = {text}")).query()?;
         // Otherwise an error could quote the hash of the password.
         self.sql(format!("\\set VERBOSITY terse\n{script}")).on_undo()?;

@@ -154,13 +154,14 @@ impl Desired {
         let text = String::from_utf8(bytes)
             .map_err(|_| unchanged(Diagnostic::new("the answer is not UTF-8 text")))?;
         let text = text.trim_end_matches(['\n', '\r']).to_owned();
-        Ok(match self.sensitive {
-            true => QueryOutputs { secret: text, ..QueryOutputs::default() },
-            false => QueryOutputs {
+        Ok(if self.sensitive {
+            QueryOutputs { secret: text, ..QueryOutputs::default() }
+        } else {
+            QueryOutputs {
                 lines: text.lines().map(str::to_owned).collect(),
                 text,
                 ..QueryOutputs::default()
-            },
+            }
         })
     }
 

@@ -138,10 +138,10 @@ impl Simple for Login {
     }
 
     fn problems(&self) -> Result<Vec<String>> {
-        Ok(Vec::from_iter(
-            (self.account().is_ok() && PRIVATE.holds_for(LOGINS)? == Some(false))
-                .then(|| "its file lacks the mode 0600".to_owned()),
-        ))
+        Ok((self.account().is_ok() && PRIVATE.holds_for(LOGINS)? == Some(false))
+            .then(|| "its file lacks the mode 0600".to_owned())
+            .into_iter()
+            .collect::<Vec<_>>())
     }
 
     fn set(&self, _found: Option<&Self>) -> Result<()> {

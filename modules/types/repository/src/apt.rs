@@ -133,11 +133,12 @@ pub fn conflict(path: &str, text: &str, has_priority: bool) -> NodeResult<Option
 pub fn removal_obstacle(path: &str, key: &str) -> NodeResult<Option<String>> {
     let list = format!("`{}list`", path.trim_end_matches("sources"));
     Ok(other_sources(path)?.iter().find_map(|(place, other)| {
-        match other.key.as_deref() == Some(key) {
-            true => Some(format!("{place}, needs the key `{key}` too")),
-            false => place
+        if other.key.as_deref() == Some(key) {
+            Some(format!("{place}, needs the key `{key}` too"))
+        } else {
+            place
                 .starts_with(&list)
-                .then(|| format!("{place}, still has the repository; remove that file")),
+                .then(|| format!("{place}, still has the repository; remove that file"))
         }
     }))
 }
@@ -186,7 +187,8 @@ fn parse_deb822_sources(text: &str) -> Vec<Source> {
         if field("Enabled") == Some("no") {
             return None;
         }
-        let (addresses, suites) = (field("URIs")?, field("Suites")?);
+        let addresses = field("URIs")?;
+        let suites = field("Suites")?;
         let releases = addresses.split_whitespace().flat_map(|address| {
             suites.split_whitespace().map(move |suite| release(address, suite))
         });

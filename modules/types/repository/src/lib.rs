@@ -290,7 +290,8 @@ impl Manager {
 
     /// Returns the text of each file except the key. `None` for a file that must not exist.
     fn texts(self, desired: &Desired, url: &str, key_path: &str) -> Vec<Option<String>> {
-        let (FileName(name), has_key) = (&desired.name, desired.key.is_some());
+        let FileName(name) = &desired.name;
+        let has_key = desired.key.is_some();
         let text = |lines: Vec<String>| Some(lines.iter().flat_map(|line| [line, "\n"]).collect());
         let words = |fields: &Option<Vec<SpacelessText>>| {
             fields.iter().flatten().map(|field| field.0.as_str()).collect::<Vec<_>>().join(" ")
@@ -309,7 +310,8 @@ impl Manager {
                         format!("Pin-Priority: {priority}"),
                     ]
                 };
-                let (suites, components) = (words(&desired.suites), words(&desired.components));
+                let suites = words(&desired.suites);
+                let components = words(&desired.components);
                 let suites = if suites.is_empty() { "./" } else { &suites };
                 let mut lines = vec![
                     "Types: deb".to_owned(),
@@ -406,7 +408,8 @@ impl Definition for Repository {
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        let (key, checksum) = (Attributes::key(parameters)?, Attributes::checksum(parameters)?);
+        let key = Attributes::key(parameters)?;
+        let checksum = Attributes::checksum(parameters)?;
         let desired = Desired {
             name: Attributes::name(parameters)?,
             ensure: Attributes::ensure(parameters)?,
@@ -563,7 +566,8 @@ impl StateType for Repository {
     }
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
-        let (files, mut progress) = (state.manager.files(desired), Progress::new());
+        let files = state.manager.files(desired);
+        let mut progress = Progress::new();
         let is_needed = |directory: &&str| {
             files.iter().any(|file| file.content.is_some() && file.path.starts_with(*directory))
         };

@@ -54,7 +54,8 @@ pub fn fingerprints(file: &[u8]) -> Option<Vec<Fingerprint>> {
     if text.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t')) {
         return None;
     }
-    let (mut lines, mut found) = (text.lines().map(str::trim_end), Vec::new());
+    let mut lines = text.lines().map(str::trim_end);
+    let mut found = Vec::new();
     while let Some(marker) = lines.find(|line| line.contains("-----")) {
         let block: Vec<&str> = lines.by_ref().take_while(|line| *line != ARMOR_END).collect();
         let bytes = decode(&block)?;
@@ -159,7 +160,8 @@ mod tests {
         let block = |bytes: &[u8]| {
             format!("{KEYS}{ARMOR_BEGIN}\n\n{}\n{ARMOR_END}\n", STANDARD.encode(bytes))
         };
-        let (compressed, truncated) = (block(&[0xC8, 1, 0]), block(&[0xC6, 9, 4]));
+        let compressed = block(&[0xC8, 1, 0]);
+        let truncated = block(&[0xC6, 9, 4]);
         let other_label = KEYS.to_owned() + &KEYS.replace("PUBLIC KEY BLOCK", "ARMORED FILE");
         let early_end = KEYS.to_owned()
             + &KEYS.replace(ARMOR_BEGIN, &format!("{ARMOR_BEGIN}\nComment: {ARMOR_END}"));

@@ -50,7 +50,7 @@ impl FileContext {
             let class = class.first().map_or("a", |class| {
                 if class == "--" { "f" } else { class.trim_start_matches('-') }
             });
-            let label = match Vec::from_iter(context.splitn(4, ':'))[..] {
+            let label = match context.splitn(4, ':').collect::<Vec<_>>()[..] {
                 [user, _, setype, range] => format!("-s {user} -t {setype} -r {range}"),
                 _ => format!("-t {}", selinux_store::type_in(context)),
             };

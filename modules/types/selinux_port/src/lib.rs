@@ -21,7 +21,8 @@ struct Port {
 fn range(port: &Value) -> Option<String> {
     let text = port.as_str().map_or_else(|| port.to_string(), str::to_owned);
     let (first, last) = text.split_once('-').unwrap_or((&text, &text));
-    let (first, last) = (first.parse::<u16>().ok()?, last.parse::<u16>().ok()?);
+    let first = first.parse::<u16>().ok()?;
+    let last = last.parse::<u16>().ok()?;
     (0 < first && first <= last)
         .then(|| if first == last { first.to_string() } else { format!("{first}-{last}") })
 }

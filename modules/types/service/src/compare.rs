@@ -67,7 +67,8 @@ fn stays_masked(desired: &Desired, found: &Observation) -> bool {
 fn compare_activity(desired: &Desired, found: &Observation) -> AttributeComparison {
     let Some(ensure) = desired.ensure else { return AttributeComparison::AsDesired };
     if let (Ensure::Running, Some(part)) = (ensure, found.parts_down.first()) {
-        let (before, after) = (Some(json!(Activity::Failed)), json!(ensure.as_str()));
+        let before = Some(json!(Activity::Failed));
+        let after = json!(ensure.as_str());
         let reason = format!("its part `{part}` is down");
         return AttributeComparison::Differs { name: "ensure", before, after, reason };
     }

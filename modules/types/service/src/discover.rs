@@ -20,7 +20,7 @@ fn discover(found: &mut Listing<Finding>, name: Option<String>) {
     }
     let links: Vec<File> = ask(found, Query::ChangedFiles(vec!["/etc/systemd/system".into()]));
     for name in
-        &BTreeSet::from_iter(links.iter().filter_map(File::linked_unit)) - &PRESET_UNITS.into()
+        &links.iter().filter_map(File::linked_unit).collect::<BTreeSet<_>>() - &PRESET_UNITS.into()
     {
         add_unit(found, name);
     }
@@ -30,8 +30,8 @@ fn discover(found: &mut Listing<Finding>, name: Option<String>) {
 
 fn add_unit(found: &mut Listing<Finding>, name: &str) {
     for Unit { name, is_active, file_state } in ask(found, Query::Unit(name.into())) {
-        let (short, is_masked) =
-            (name.strip_suffix(".service").unwrap_or(&name), file_state == "masked");
+        let short = name.strip_suffix(".service").unwrap_or(&name);
+        let is_masked = file_state == "masked";
         let enabled =
             ["enabled", "disabled"].contains(&&*file_state).then_some(file_state == "enabled");
         // A package starts its service, also one that somebody has turned off here.
@@ -86,7 +86,7 @@ fn port(
         ip if ip.is_unspecified() => address.port().to_string(),
         _ => address.to_string(),
     };
-    let summary = Vec::from_iter(program.into_iter().chain(unit.clone())).join(" in ");
+    let summary = program.into_iter().chain(unit.clone()).collect::<Vec<_>>().join(" in ");
     let unit = unit.unwrap_or_default();
     // `postgresql.service` starts `postgresql@17-main.service`.
     let service =

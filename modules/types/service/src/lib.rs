@@ -157,9 +157,10 @@ impl ResourceType for Service {
 
 /// Returns the desired state without what only a running init system can do, if the node is an image.
 fn attainable(desired: &Desired, context: &Context) -> Desired {
-    match context.live {
-        true => desired.clone(),
-        false => Desired { ensure: None, daemon_reload: false, ..desired.clone() },
+    if context.live {
+        desired.clone()
+    } else {
+        Desired { ensure: None, daemon_reload: false, ..desired.clone() }
     }
 }
 

@@ -77,7 +77,8 @@ impl Definition for Setting {
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        let (path, validate) = (Desired::path(parameters)?, Desired::validate(parameters)?);
+        let path = Desired::path(parameters)?;
+        let validate = Desired::validate(parameters)?;
         Ok(TextFile::footprint(&path.0, validate.as_ref(), Desired::values(parameters)?.parts()))
     }
 

@@ -118,7 +118,8 @@ pub fn edit(dialect: Dialect, values: &Settings, text: &str) -> Result<String, D
             "this file can only contain texts, numbers, booleans and lists of them, each in one line",
         )
     };
-    let (settings, mut lines) = (settings(dialect, values).ok_or_else(unfit)?, Lines::of(text));
+    let settings = settings(dialect, values).ok_or_else(unfit)?;
+    let mut lines = Lines::of(text);
     let others = |parsed: &Parsed| -> Vec<_> {
         let others = parsed
             .assignments

@@ -5,8 +5,10 @@ use runtime_sdk::assignments::Parsed;
 /// Returns the index of a line that sets `name` beside another variable, in a command or a
 /// here-document, or only under a condition.
 pub fn doubtful_line(name: &str, parsed: &Parsed, lines: &[String]) -> Option<usize> {
-    let (mut depth, mut document_end) = (0_usize, None);
-    let (mut conditional, mut is_unconditional) = (None, false);
+    let mut depth = 0_usize;
+    let mut document_end = None;
+    let mut conditional = None;
+    let mut is_unconditional = false;
     for (index, line) in
         lines.iter().enumerate().filter(|(_, line)| !line.trim_start().starts_with('#'))
     {

@@ -36,7 +36,8 @@ fn finding(KeyFile { user, home, file, .. }: &KeyFile, key: &Key) -> Finding {
         part: key.part_name(),
         proof: Some(Proof::Content),
     };
-    let (category, version) = (Category::SshKeys, format!("{:?}", file.changed));
+    let category = Category::SshKeys;
+    let version = format!("{:?}", file.changed);
     // sshd accepts more spellings than a manifest does.
     if key.check().is_err() || key.0.contains(char::REPLACEMENT_CHARACTER) {
         let finding = Finding::new(category, format!("{owner}/other"), "a key in an unusual form");

@@ -131,7 +131,8 @@ fn is_complete(line: &str) -> bool {
 /// Returns the fields of a key's data: the type, and at least one more. Each follows its length.
 fn fields(data: &str) -> Option<Vec<Vec<u8>>> {
     let data = STANDARD.decode(data).ok()?;
-    let (mut rest, mut fields) = (data.as_slice(), Vec::new());
+    let mut rest = data.as_slice();
+    let mut fields = Vec::new();
     while let Some((length, tail)) = rest.split_first_chunk() {
         let (field, tail) = tail.split_at_checked(u32::from_be_bytes(*length) as usize)?;
         fields.push(field.to_vec());
@@ -143,8 +144,8 @@ fn fields(data: &str) -> Option<Vec<Vec<u8>>> {
 /// Returns the fields after the type, without the zeros at their ends.
 fn key_numbers(word: &str) -> Option<Vec<Vec<u8>>> {
     let trimmed = |field: Vec<u8>| {
-        let (start, end) =
-            (field.iter().position(|byte| *byte != 0), field.iter().rposition(|byte| *byte != 0));
+        let start = field.iter().position(|byte| *byte != 0);
+        let end = field.iter().rposition(|byte| *byte != 0);
         start.zip(end).map(|(start, end)| field[start..=end].to_vec()).unwrap_or_default()
     };
     Some(fields(&word.replace(char::is_whitespace, ""))?.into_iter().skip(1).map(trimmed).collect())
@@ -194,7 +195,8 @@ fn name_and_data(line: &str) -> Option<[&str; 2]> {
 
 /// Splits a line at spaces that are not in quotes, as options may contain some.
 fn words(line: &str) -> Vec<&str> {
-    let (mut is_quoted, mut before) = (false, ' ');
+    let mut is_quoted = false;
+    let mut before = ' ';
     let is_end = |c: char| {
         is_quoted ^= c == '"' && before != '\\';
         before = c;

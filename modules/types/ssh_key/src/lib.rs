@@ -69,10 +69,12 @@ fn usual_path(user: &AccountName) -> String {
 
 impl Desired {
     fn new(parameters: &Parameters) -> DefinitionResult<Self> {
-        let (user, path) = (Attributes::user(parameters)?, Attributes::path(parameters)?);
+        let user = Attributes::user(parameters)?;
+        let path = Attributes::path(parameters)?;
         let in_home = path.is_none();
         let path = path.map_or_else(|| usual_path(&user), |path| path.0);
-        let (keys, exclusive) = (Attributes::keys(parameters)?, Attributes::exclusive(parameters)?);
+        let keys = Attributes::keys(parameters)?;
+        let exclusive = Attributes::exclusive(parameters)?;
         Ok(Self { user, keys, exclusive, ensure: Attributes::ensure(parameters)?, path, in_home })
     }
 
@@ -285,7 +287,8 @@ impl StateType for SshKey {
         check_sshd_path_and_owner(desired)?;
         let read = |path: String| {
             let text = key_file(&path).read()?;
-            let (exists, before) = (text.is_some(), text.unwrap_or_default());
+            let exists = text.is_some();
+            let before = text.unwrap_or_default();
             let ignore_reason =
                 if path == desired.path { why_sshd_ignores_keys(desired)? } else { None };
             Ok(KeyFile { after: desired.edit(&path, &before), path, exists, before, ignore_reason })
@@ -359,8 +362,8 @@ impl StateType for SshKey {
 
 /// Fails if sshd does not read the file, or if a third user could add keys to it.
 fn check_sshd_path_and_owner(desired: &Desired) -> NodeResult<()> {
-    let (path, user) =
-        (&desired.path, accounts::read_user(&desired.user.0).before_change("look up the user")?);
+    let path = &desired.path;
+    let user = accounts::read_user(&desired.user.0).before_change("look up the user")?;
     let Some(user) = user else { return Ok(()) };
     if let Some(sshd) = Reader::of(SSHD_CONFIG)
         && desired.in_home

@@ -309,8 +309,8 @@ impl StateType for Swap {
         };
         let is_private =
             found.as_ref().is_none_or(|found| found.mode == SWAP_FILE_MODE && found.owner == 0);
-        let (size, table) =
-            (found.map(|found| found.size), fstab_file().read()?.unwrap_or_default());
+        let size = found.map(|found| found.size);
+        let table = fstab_file().read()?.unwrap_or_default();
         Ok(State {
             size,
             is_formatted,
@@ -366,11 +366,10 @@ impl StateType for Swap {
 
     /// The table names the file only while the next boot can use it.
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
-        let (bytes, mut progress) = (desired.bytes().map_err(unchanged)?, Progress::new());
-        let (commands, is_right) = (
-            Commands::new(&desired.path.0, bytes.unwrap_or_default()),
-            state.has_right_file(desired),
-        );
+        let bytes = desired.bytes().map_err(unchanged)?;
+        let mut progress = Progress::new();
+        let commands = Commands::new(&desired.path.0, bytes.unwrap_or_default());
+        let is_right = state.has_right_file(desired);
         let write_table = |progress: &mut Progress| {
             fstab_file().write(&state.table, desired.edit(&state.table), UNCHANGED, progress)
         };

@@ -111,20 +111,25 @@ impl Desired {
     /// Returns the new `text` of the file, or `None` if nothing is left. Only the lines of parameters change that this
     /// or the `last` declaration has.
     fn edit(&self, text: &str, last: Option<&Self>) -> Option<String> {
-        let (mut lines, is_present) = (Lines::of(text), self.ensure == Presence::Present);
-        let is_dropped = |name: &String| match self.values.0.contains_key(name) {
-            true => !is_present,
-            false => last.is_some_and(|last| {
-                last.name == self.name
-                    && last.ensure == Presence::Present
-                    && last.values.0.contains_key(name)
-            }),
+        let mut lines = Lines::of(text);
+        let is_present = self.ensure == Presence::Present;
+        let is_dropped = |name: &String| {
+            if self.values.0.contains_key(name) {
+                !is_present
+            } else {
+                last.is_some_and(|last| {
+                    last.name == self.name
+                        && last.ensure == Presence::Present
+                        && last.values.0.contains_key(name)
+                })
+            }
         };
         lines.list.retain(|line| !parameter(line).is_some_and(|(name, _)| is_dropped(&name)));
         // A new line that resets other parameters goes before them.
         let mut top = 0;
         for (name, value) in is_present.then(|| self.values.in_order()).into_iter().flatten() {
-            let (new, mut is_found) = (format!("{name} = {value}"), false);
+            let new = format!("{name} = {value}");
+            let mut is_found = false;
             for line in &mut lines.list {
                 if let Some((_, old)) = parameter(line).filter(|(other, _)| other == name) {
                     is_found = true;
@@ -156,7 +161,7 @@ fn parameter(line: &str) -> Option<(String, String)> {
     let (name, value) = line.split_once('=')?;
     let name = name.trim().trim_start_matches('-');
     let name = match name.matches(['.', '/']).next()? {
-        "/" => Vec::from_iter(name.split('/').map(|part| part.replace('.', "/"))).join("."),
+        "/" => name.split('/').map(|part| part.replace('.', "/")).collect::<Vec<_>>().join("."),
         _ => name.to_owned(),
     };
     Some((name, single_spaced(value)))
@@ -335,7 +340,8 @@ impl StateType for Sysctl {
         for (name, value) in desired.live_parameters() {
             if let Some(found) = state.live.get(name).filter(|found| found.as_ref() != Some(value))
             {
-                let (before, after) = (found.clone().map(Value::from), Some(value.as_str().into()));
+                let before = found.clone().map(Value::from);
+                let after = Some(value.as_str().into());
                 changes.push(Change::new(
                     &format!("values.{name}"),
                     before,
@@ -368,9 +374,12 @@ impl StateType for Sysctl {
         let differs = |(name, value): &(&String, &String)| {
             state.live.get(*name).is_some_and(|found| found.as_ref() != Some(value))
         };
-        for module in BTreeSet::from_iter(
-            desired.live_parameters().filter(differs).filter_map(|(name, _)| late_module(name)),
-        ) {
+        for module in desired
+            .live_parameters()
+            .filter(differs)
+            .filter_map(|(name, _)| late_module(name))
+            .collect::<BTreeSet<_>>()
+        {
             runtime_sdk::log::warning(&format!(
                 "the values of `{module}` last beyond a reboot only if the manifest has a `kernel_module` with that name"
             ));

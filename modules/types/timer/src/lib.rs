@@ -123,10 +123,8 @@ impl LiveTimer {
             Err(HostError::Unsupported(_)) => Ok(None),
             status => {
                 let status = status.before_change(&format!("read the state of `{unit}`"))?;
-                let (enabled, active) = (
-                    status.file_state == Some(FileState::Enabled),
-                    status.active_state == ActiveState::Active,
-                );
+                let enabled = status.file_state == Some(FileState::Enabled);
+                let active = status.active_state == ActiveState::Active;
                 let service = systemd::status(&desired.service())
                     .before_change("read the state of the service")?;
                 let is_outdated = desired.job().is_some()
@@ -168,7 +166,8 @@ fn drop_in_conflict(files: &[OwnedFile]) -> NodeResult<Option<String>> {
                 .iter()
                 .find(|value| matches!(value.name.as_str(), "OnCalendar" | "ExecStart" | "User"))
             {
-                let (name, line) = (&value.name, value.lines.start + 1);
+                let name = &value.name;
+                let line = value.lines.start + 1;
                 return Ok(Some(format!(
                     "systemd takes `{name}` from `{path}`, line {line}; change or remove that line"
                 )));
@@ -313,7 +312,8 @@ impl StateType for Timer {
     }
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
-        let (timer, mut progress) = (desired.timer(), Progress::new());
+        let timer = desired.timer();
+        let mut progress = Progress::new();
         let is_live = state.live.is_some();
         if desired.job().is_none()
             && state.live.as_ref().is_some_and(|live| live.active || live.enabled)

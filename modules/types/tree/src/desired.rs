@@ -191,9 +191,12 @@ impl Desired {
     /// Returns true if `keep` names this file, or a directory above it.
     pub fn keeps(&self, name: &str) -> bool {
         let parts: Vec<&str> = name.trim_end_matches('/').split('/').collect();
-        self.keep.iter().any(|pattern| match pattern.contains('/') {
-            true => starts_with(&parts, &pattern.split('/').collect::<Vec<_>>()),
-            false => starts_with(&parts, &["**", pattern]),
+        self.keep.iter().any(|pattern| {
+            if pattern.contains('/') {
+                starts_with(&parts, &pattern.split('/').collect::<Vec<_>>())
+            } else {
+                starts_with(&parts, &["**", pattern])
+            }
         })
     }
 
@@ -209,7 +212,8 @@ impl Desired {
         if self.files.is_some() || self.source.is_some() {
             semantics.access = runtime_sdk::Access::of_file(&example_file_path(&self.path));
         }
-        let (owner, group) = (self.owner.as_ref(), self.group.as_ref());
+        let owner = self.owner.as_ref();
+        let group = self.group.as_ref();
         let semantics = Ownership { owner, group, mode: self.mode }.semantics(semantics)?;
         let semantics = self
             .archive(None, None)

@@ -115,8 +115,10 @@ impl Definition for Tree {
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        let (files, ensure) = (Attributes::files(parameters)?, Attributes::ensure(parameters)?);
-        let source = Attributes::source(parameters)?.filter(|_| ensure == Presence::Present);
+        let files = Attributes::files(parameters)?;
+        let ensure = Attributes::ensure(parameters)?;
+        let source = Attributes::source(parameters)?;
+        let source = if ensure == Presence::Present { source } else { None };
         if ensure == Presence::Present && files.is_none() && source.is_none() {
             return Err(Diagnostic::at(
                 "files",
@@ -196,10 +198,8 @@ impl StateType for Tree {
         let removed = removed.map(|name| {
             Change::new(&format!("files.{name}"), None, Some("absent".into()), "not declared")
         });
-        let (written, obsolete) = (
-            state.differing.len().saturating_sub(limit),
-            state.obsolete.len().saturating_sub(MAX_LISTED_FILES),
-        );
+        let written = state.differing.len().saturating_sub(limit);
+        let obsolete = state.obsolete.len().saturating_sub(MAX_LISTED_FILES);
         // With the checksum, a saved plan covers the files that it does not name.
         let checksum = BuildHasherDefault::<DefaultHasher>::new()
             .hash_one((&state.differing, &state.obsolete));

@@ -196,7 +196,8 @@ impl ResourceType for Upgrade {
             packages::index(&manager()?).before_change("read the age of the package index")?;
         let is_old = index.outdated
             || index.age_seconds.is_none_or(|age| age > desired.index_max_age.into());
-        let (pending, must_fetch) = (pending(desired)?, is_old && !index.fetched_in_run);
+        let pending = pending(desired)?;
+        let must_fetch = is_old && !index.fetched_in_run;
         if pending.is_empty() && !must_fetch {
             // Without an observed state, a new version is no drift.
             return Ok(CheckResult::InSync(Reading::default()));

@@ -24,7 +24,8 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
             Diagnostic::at("name", "the user changed after the check").hint("apply again"),
         ));
     }
-    let (desired, checked) = (&disable::expand(desired, &now), &now);
+    let desired = &disable::expand(desired, &now);
+    let checked = &now;
     let mut progress = Progress::new();
     match (desired.ensure, &checked.user) {
         (Presence::Absent, found) => remove(desired, checked, found.is_some(), &mut progress),
@@ -32,7 +33,8 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
             let mut user = new_user(desired, checked);
             if let Some(home) = desired.identity().first_home() {
                 let is_missing = runtime_sdk::text_file::observe(&home)?.is_none();
-                (user.home, user.make_home) = (Some(home), is_missing);
+                user.home = Some(home);
+                user.make_home = is_missing;
             }
             progress.whole("create the user", accounts::create_user(&desired.name.0, &user))
         }

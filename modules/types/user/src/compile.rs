@@ -46,8 +46,10 @@ impl DeclaredIdentity {
 
 /// Reads the attributes that determine claims and effects.
 pub fn identity(parameters: &Parameters) -> DefinitionResult<DeclaredIdentity> {
-    let (name, group) = (Attributes::name(parameters)?, Attributes::group(parameters)?);
-    let (ensure, home) = (Attributes::ensure(parameters)?, Attributes::home(parameters)?);
+    let name = Attributes::name(parameters)?;
+    let group = Attributes::group(parameters)?;
+    let ensure = Attributes::ensure(parameters)?;
+    let home = Attributes::home(parameters)?;
     let mut groups = Attributes::groups(parameters)?;
     if let Some(groups) = &mut groups {
         // The user is a member of the primary group anyway.

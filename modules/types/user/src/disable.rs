@@ -33,7 +33,8 @@ pub fn expand(desired: &Desired, state: &State) -> Desired {
     match desired.disabled {
         Some(true) => {
             desired.expires = Some(DISABLED_SINCE);
-            (desired.groups, desired.membership) = (Some(Vec::new()), Membership::Exact);
+            desired.groups = Some(Vec::new());
+            desired.membership = Membership::Exact;
         }
         Some(false) if state.login.is_some_and(|login| login.expires == DISABLED_SINCE) => {
             desired.expires.get_or_insert(Expiry::Never);

@@ -10,7 +10,8 @@ discovery::export_function!(discover);
 
 fn discover(found: &mut Listing<Finding>, named: Option<String>) {
     for user in ask::<User>(found, Query::Users(named.clone())) {
-        let (name, id) = (&user.name, format!("user:{}", user.name));
+        let name = &user.name;
+        let id = format!("user:{}", user.name);
         let finding = |part: &str, summary: &str| {
             Finding::new(Category::Accounts, format!("{id}{part}"), summary).of("user", name)
         };
@@ -41,11 +42,11 @@ fn discover(found: &mut Listing<Finding>, named: Option<String>) {
         }
         if named.is_none() && (user.has_password || user.needs_no_password) {
             let hash = Value::Secret(Secret::named("password_hash"));
-            let mut password = match user.has_password {
-                true => finding("/password", "has a password")
-                    .declared(part(json!({})).with("password_hash", hash)),
-                false => finding("/password", "has an empty password")
-                    .not_exported("the password is empty"),
+            let mut password = if user.has_password {
+                finding("/password", "has a password")
+                    .declared(part(json!({})).with("password_hash", hash))
+            } else {
+                finding("/password", "has an empty password").not_exported("the password is empty")
             };
             password.claim.proof = Some(Proof::Text("/password_hash".into()));
             found.items.push(password);
@@ -69,5 +70,5 @@ fn declaration(id: &str, user: &User) -> Resource {
     });
     let own_group =
         (user.group == user.name && !user.is_packaged).then(|| format!("group:{}", user.name));
-    Resource { needs: Vec::from_iter(own_group), ..Resource::new(id, attributes) }
+    Resource { needs: own_group.into_iter().collect(), ..Resource::new(id, attributes) }
 }

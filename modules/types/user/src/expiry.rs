@@ -27,7 +27,11 @@ impl Expiry {
         }
         let is_plain =
             text.len() == 10 && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
-        let mut parts = text.splitn(3, '-').filter(|_| is_plain);
+        if !is_plain {
+            return None;
+        }
+
+        let mut parts = text.splitn(3, '-');
         let mut next = || parts.next()?.parse::<u32>().ok();
         let day = days_since_epoch(next()?, next()?, next()?)?;
         // A day that does not exist, such as 2030-02-30, converts to another one.
@@ -42,7 +46,8 @@ fn days_since_epoch(year: u32, month: u32, day: u32) -> Option<u32> {
     }
     // Years start in March here, so that the leap day comes last.
     let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let (era, of_era) = (year / 400, year % 400);
+    let era = year / 400;
+    let of_era = year % 400;
     let of_year = (153 * month + 2) / 5 + day - 1;
     let whole = era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year;
     whole.checked_sub(719_468)
@@ -51,7 +56,8 @@ fn days_since_epoch(year: u32, month: u32, day: u32) -> Option<u32> {
 /// Returns year, month and day for a number of days since 1970-01-01.
 fn date_from_days(days: u32) -> (u32, u32, u32) {
     let whole = days + 719_468;
-    let (era, of_era) = (whole / 146_097, whole % 146_097);
+    let era = whole / 146_097;
+    let of_era = whole % 146_097;
     let year_of_era = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
     let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
     let from_march = (5 * of_year + 2) / 153;

@@ -28,11 +28,8 @@ pub fn edges(id: &ResourceId, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> 
     let is_home = |peer: &Peer| {
         peer.id.type_name == "file" && peer.affected_paths.iter().any(|path| homes.contains(path))
     };
-    let files = homes
-        .iter()
-        .filter(|_| !own.is_removed)
-        .flat_map(|home| catalog.within(home))
-        .filter(is_home);
+    let created_homes = if own.is_removed { &[] } else { &homes[..] };
+    let files = created_homes.iter().flat_map(|home| catalog.within(home)).filter(is_home);
     let files = files.map(|file| {
         Edge::after(&file.id, id, "a user creates its home").way_out("remove `manage_home`")
     });

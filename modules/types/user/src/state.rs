@@ -158,11 +158,12 @@ pub fn read(desired: &Desired) -> NodeResult<State> {
         || desired.disabled.is_some()
         || desired.expires.is_some()
         || !desired.password_ages.is_empty();
-    let login = match user.is_some() && manages_login {
-        true => accounts::read_login(&desired.name.0)
+    let login = if user.is_some() && manages_login {
+        accounts::read_login(&desired.name.0)
             .before_change("read the login settings of the user")?
-            .map(login_state),
-        false => None,
+            .map(login_state)
+    } else {
+        None
     };
     let hash = desired.password_hash.as_ref().and_then(|hash| hash.name());
     let hash = if user.is_some() { hash } else { None };

@@ -54,11 +54,13 @@ impl AgentRun<'_> {
         }
         let manifest = &mut self.state.manifests[index];
         if self.args.again {
-            (manifest.is_held, manifest.is_current_undone) = (false, false);
+            manifest.is_held = false;
+            manifest.is_current_undone = false;
         }
         // A release with the earlier content gives the access back on purpose.
         manifest.is_repair_paused &= !manifest.keeps_to_wanted();
-        let (wanted, current) = (manifest.wanted.clone(), manifest.current.clone());
+        let wanted = manifest.wanted.clone();
+        let current = manifest.current.clone();
         // A failure from before a release says nothing about it.
         let had_failed = manifest.last_run.as_ref().is_some_and(|run| run.has_failed);
         let needs_repair = if self.settings.report_only && !self.args.health_only {
@@ -142,8 +144,8 @@ impl AgentRun<'_> {
             std::mem::replace(&mut self.state.manifests[index].has_tried_other, true);
         self.save();
         let (report, is_cut_off) = self.converge_keeping_source(index, wanted, |request| {
-            (request.rollback.undo_on_failure, request.run_id) =
-                (undo_on_failure, Some(run.clone()));
+            request.rollback.undo_on_failure = undo_on_failure;
+            request.run_id = Some(run.clone());
             request.waivers.allow_older |= allow_older;
             request.waivers.allow_removals |= allow_removals;
             request.waivers.again |= is_retry;
@@ -185,13 +187,14 @@ impl AgentRun<'_> {
         manifest.held_until = is_cut_off.then(|| unix_time() + CUT_OFF_HOLD_SECONDS);
         if !is_abandoned {
             let earlier = manifest.current.replace(wanted.clone());
-            (manifest.is_current_undone, manifest.has_tried_other) = (false, false);
+            manifest.is_current_undone = false;
+            manifest.has_tried_other = false;
             let run = if report.summary().changed > 0 || report.has_note(&NoteKind::NotUndone) {
                 report.run.clone()
             } else {
                 None
             };
-            let (manifest, run) = (manifest.name.clone(), run);
+            let manifest = manifest.name.clone();
             self.state.unsettled.extend(undo_on_failure.then_some(UnsettledRun {
                 manifest,
                 earlier,
@@ -234,7 +237,8 @@ impl AgentRun<'_> {
             }
             let manifest = &mut self.state.manifests[index];
             manifest.is_repair_paused = revoked.is_some() || was_repair_paused;
-            (manifest.current, manifest.has_tried_other) = (earlier.clone(), true);
+            manifest.current = earlier.clone();
+            manifest.has_tried_other = true;
             earlier.iter().for_each(|revision| self.repair(index, revision));
         }
         for manifest in
@@ -287,7 +291,8 @@ impl AgentRun<'_> {
         );
         let report = self.converge(index, revision, |request| {
             adjust(request);
-            (request.waivers.again, request.run_id) = (true, None);
+            request.waivers.again = true;
+            request.run_id = None;
         });
         (report.inspect(|report| self.confirm(report)), false)
     }
@@ -394,7 +399,8 @@ impl AgentRun<'_> {
     }
 
     fn report_undone(&mut self, index: usize, revision: &Revision) {
-        let (name, title) = (&self.state.manifests[index].name, revision.title());
+        let name = &self.state.manifests[index].name;
+        let title = revision.title();
         self.log.not_converged(format!("`{name}` of {title} was rolled back on this node; publish a correction, or run `runtime agent run --again`"));
     }
 
@@ -469,7 +475,8 @@ impl AgentRun<'_> {
         revision: &Revision,
         adjust: impl FnOnce(&mut NodeRequest),
     ) -> Option<Report> {
-        let (output, started) = (self.log.output, Instant::now());
+        let output = self.log.output;
+        let started = Instant::now();
         output.text(&format!("{}: {}\n", self.state.manifests[index].name, revision.title()));
         let report = self.request_for(revision).and_then(|mut request| {
             adjust(&mut request);
@@ -503,7 +510,8 @@ impl AgentRun<'_> {
                 ..renamed
             });
         }
-        let (last_run, ended) = (&mut self.state.manifests[index].last_run, unix_time());
+        let last_run = &mut self.state.manifests[index].last_run;
+        let ended = unix_time();
         *last_run = Some(RunRecord {
             owner: report.owner.clone(),
             bundle: report.bundle,

@@ -70,15 +70,16 @@ pub(crate) fn node_state(
         .iter()
         .filter(|manifest| !manifest.is_assigned)
         .filter_map(|manifest| manifest.last_run.as_ref());
-    let mut source_errors =
-        Vec::from_iter(source_errors.chain(unassigned.map(|run| unassigned_message(&run.owner))));
+    let mut source_errors: Vec<_> =
+        source_errors.chain(unassigned.map(|run| unassigned_message(&run.owner))).collect();
     let has_plan = manifests()
         .any(|manifest| manifest.last_run.as_ref().is_some_and(|run| run.counts.would_change > 0));
     source_errors.extend(has_plan.then(|| "only reports, and its plan has changes".to_owned()));
     source_errors
         .extend(manifests().find_map(|manifest| manifest.last_run.as_ref()?.reboot.clone()));
     source_errors.extend(state.warnings_about_hotfixes());
-    let mut failures = Vec::from_iter(manifests().filter_map(|manifest| manifest.failure.clone()));
+    let mut failures: Vec<_> =
+        manifests().filter_map(|manifest| manifest.failure.clone()).collect();
     failures.extend(state.not_undone().cloned());
     let soak_failure = state.taken.as_ref().and_then(|taken| taken.soak_failure.clone());
     failures
@@ -96,10 +97,11 @@ pub(crate) fn node_state(
     NodeState {
         answers_roll_call: false,
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        system: Vec::from_iter(
-            ["os.id", "os.version_id", "architecture"].into_iter().filter_map(fact),
-        )
-        .join(" "),
+        system: ["os.id", "os.version_id", "architecture"]
+            .into_iter()
+            .filter_map(fact)
+            .collect::<Vec<_>>()
+            .join(" "),
         release: state.taken_release(),
         changed_by: state.runs.iter().map(|run| (run.signer.clone(), run.release)).collect(),
         answered_gate: state.taken.as_ref().and_then(|taken| taken.answered_gate),

@@ -62,7 +62,8 @@ impl FromStr for GitSource {
 fn lfs_pointer(root: &Path, directory: &Path) -> Option<String> {
     const MAX_POINTER_BYTES: u64 = 1024;
     fs::read_dir(root.join(directory)).ok()?.flatten().find_map(|entry| {
-        let (path, metadata) = (directory.join(entry.file_name()), entry.metadata().ok()?);
+        let path = directory.join(entry.file_name());
+        let metadata = entry.metadata().ok()?;
         if metadata.is_dir() {
             return lfs_pointer(root, &path);
         }
@@ -133,7 +134,8 @@ impl GitSource {
 
     /// Returns the newest commit. Its files are on the node, with the roles and modules of its lock file.
     pub(crate) fn fetch(&self, agent: &AgentRun<'_>) -> Result<Revision, CommandError> {
-        let (target, source) = (self.resolve(agent)?, agent.settings.from.clone());
+        let target = self.resolve(agent)?;
+        let source = agent.settings.from.clone();
         let is_known = |revision: &&Revision| {
             matches!(revision, Revision::Commit { target: known, source: same, .. } if *known == target && *same == source)
                 && agent.directory.path_of(revision).exists()
@@ -145,7 +147,8 @@ impl GitSource {
             |source| CommandError::Write { path: agent.directory.revisions(), source };
         // A new repository each time has no stale lock, and never grows.
         let staging = tempfile::tempdir_in(agent.directory.revisions()).map_err(write_failed)?;
-        let (repository, tree) = (staging.path().join("git"), staging.path().join("tree"));
+        let repository = staging.path().join("git");
+        let tree = staging.path().join("tree");
         let git_dir = format!("--git-dir={}", repository.display());
         let format = if target.len() == 64 { "--object-format=sha256" } else { "--quiet" };
         self.git(agent, &[&git_dir, "init", "--quiet", "--bare", format], LISTING_TIMEOUT)?;

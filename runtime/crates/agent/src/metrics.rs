@@ -57,7 +57,8 @@ fn label(name: &str, value: impl Display) -> String {
 }
 
 fn render(state: &AgentState, unsent_reports: usize) -> String {
-    let (mut all, none) = (Exposition::default(), String::new);
+    let mut all = Exposition::default();
+    let none = String::new;
     all.gauge(
         "build_info",
         "Version of the program.",

@@ -28,9 +28,10 @@ pub fn pause(
     };
     state.pause = Some(pause.clone());
     directory.write_state(&state)?;
-    let mut remark = match pause.is_over() {
-        true => "the pause is over, so the next run of the agent repairs this node\n".to_owned(),
-        false => format!("the agent {}\n", pause.message()),
+    let mut remark = if pause.is_over() {
+        "the pause is over, so the next run of the agent repairs this node\n".to_owned()
+    } else {
+        format!("the agent {}\n", pause.message())
     };
     if let Some(member) = Member::open(&directory.fleet())? {
         member.queue_pause(pause.clone())?;

@@ -17,7 +17,8 @@ impl AgentRun<'_> {
         let (Revision::Bundle { release, signer, .. }, Some(run)) = (revision, &report.run) else {
             return;
         };
-        let (manifest, runs) = (self.state.manifests[index].name.clone(), &mut self.state.runs);
+        let manifest = self.state.manifests[index].name.clone();
+        let runs = &mut self.state.runs;
         if report
             .resources
             .iter()
@@ -61,9 +62,11 @@ impl AgentRun<'_> {
             if let Some(manifest) =
                 manifest.filter(|known| known.is_leaving || known.wanted.file_name() != content)
             {
-                (manifest.current, manifest.has_tried_other) = (None, true);
+                manifest.current = None;
+                manifest.has_tried_other = true;
                 manifest.is_assigned &= !manifest.is_leaving;
-                (self.had_revision, self.request.rollback.keeps_undo_logs) = (false, true);
+                self.had_revision = false;
+                self.request.rollback.keeps_undo_logs = true;
                 self.save();
                 let reason = format!("the fleet has withdrawn release {}", release.number);
                 let (problem, access) = match self.undo_with_report(

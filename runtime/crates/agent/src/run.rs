@@ -133,7 +133,8 @@ pub fn run(
         request.policy.as_ref().map_or(Ok(Policy::without_file(request.builtins)), |path| {
             Policy::load(path, request.builtins)
         });
-    let (mut is_source_ok, mut source_errors) = (false, None);
+    let mut is_source_ok = false;
+    let mut source_errors = None;
     let was_paused = state.pause.take_if(|pause| pause.is_over() && !args.health_only).is_some();
     match policy {
         _ if state.pause.is_some() => {
@@ -144,7 +145,9 @@ pub fn run(
         }
         Err(error) => log.error(&NodeError::from(error).into()),
         Ok(policy) => {
-            let (settings, source, directory) = (&settings, &source, &directory);
+            let settings = &settings;
+            let source = &source;
+            let directory = &directory;
             let had_revision = state.manifests.iter().any(|manifest| manifest.current.is_some());
             let mut agent = AgentRun {
                 args,
@@ -174,10 +177,13 @@ pub fn run(
                 source_errors = Some(agent.log.errors.clone());
             }
             agent.apply_all().unwrap_or_else(|error| agent.log.error(&error));
-            (state, log) = (agent.state, agent.log);
+            state = agent.state;
+            log = agent.log;
         }
     }
-    let (ended, exit, errors) = (unix_time(), log.exit().code(), log.errors.clone());
+    let ended = unix_time();
+    let exit = log.exit().code();
+    let errors = log.errors.clone();
     if !args.health_only {
         let source_errors = source_errors.unwrap_or_else(|| errors.clone());
         state.last_agent_run =
@@ -185,7 +191,8 @@ pub fn run(
     } else if let Some(last_agent_run) = state.last_agent_run.as_mut()
         && exit != 0
     {
-        (last_agent_run.exit, last_agent_run.errors) = (exit, errors);
+        last_agent_run.exit = exit;
+        last_agent_run.errors = errors;
     }
     match directory.write_state(&state) {
         Ok(()) => directory.prune(&state),
@@ -229,7 +236,7 @@ impl AgentRun<'_> {
                 assignment.title()
             ));
         }
-        let earlier = Vec::from_iter(self.state.revisions().cloned());
+        let earlier: Vec<_> = self.state.revisions().cloned().collect();
         self.state.want(wanted);
         self.is_wanted_confirmed = true;
         // A run that is killed in its apply must not forget which number it has accepted.
@@ -248,10 +255,10 @@ impl AgentRun<'_> {
             Interruptions::forward_to(&self.request.interrupt).map_err(NodeError::Thread)?;
         if self.args.again {
             self.state.leftovers.clear();
-            self.state
-                .taken
-                .iter_mut()
-                .for_each(|taken| (taken.soak_failure, taken.not_undone) = (None, Vec::new()));
+            self.state.taken.iter_mut().for_each(|taken| {
+                taken.soak_failure = None;
+                taken.not_undone = Vec::new();
+            });
         }
         if self.is_wanted_confirmed && !self.settings.report_only {
             self.roll_back()?;
@@ -291,13 +298,13 @@ impl AgentRun<'_> {
     /// Names the manifests that still have objects, and that nothing repairs. Forgets the others.
     fn report_unassigned(&mut self) {
         let owner_of = |state: &ManifestState| state.last_run.as_ref().map(|run| run.owner.clone());
-        let assigned = Vec::from_iter(
-            self.state
-                .manifests
-                .iter()
-                .filter(|manifest| manifest.is_assigned)
-                .filter_map(owner_of),
-        );
+        let assigned: Vec<_> = self
+            .state
+            .manifests
+            .iter()
+            .filter(|manifest| manifest.is_assigned)
+            .filter_map(owner_of)
+            .collect();
         let NodeRequest { root, state_dir, scratch, .. } = self.request.clone();
         let state = StateRequest { root, state_dir, scratch };
         let has_objects = |owner: &OwnerName| {

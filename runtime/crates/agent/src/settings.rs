@@ -40,9 +40,10 @@ impl AgentSettings {
         if !self.from.starts_with("git+") {
             let address: Address = self.from.parse()?;
             let channel = self.channel.clone().unwrap_or_else(|| address.channel());
-            return match self.allow_urls.is_empty() {
-                true => Ok(Source::Releases { address, channel }),
-                false => Err("URLs for downloads have an effect only with git".to_owned()),
+            return if self.allow_urls.is_empty() {
+                Ok(Source::Releases { address, channel })
+            } else {
+                Err("URLs for downloads have an effect only with git".to_owned())
             };
         }
         if !self.labels.is_empty() || self.channel.is_some() {
@@ -76,13 +77,16 @@ impl AgentSettings {
         let text = |value: &Json| value.as_str().map_or(value.to_string(), quoted);
         let line = |(name, value): (&String, &Json)| match value.as_array() {
             Some(items) => {
-                format!("{name:width$} = [{}]\n", Vec::from_iter(items.iter().map(text)).join(", "))
+                format!(
+                    "{name:width$} = [{}]\n",
+                    items.iter().map(text).collect::<Vec<_>>().join(", ")
+                )
             }
             None => format!("{name:width$} = {}\n", text(value)),
         };
         format!(
             "# Written by `runtime agent enable`, whose help explains each setting.\n{}",
-            String::from_iter(settings.iter().map(line))
+            settings.iter().map(line).collect::<String>()
         )
     }
 

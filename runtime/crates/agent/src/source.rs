@@ -41,7 +41,8 @@ impl AgentRun<'_> {
                 self.policy
                     .check_unsigned_source(&self.settings.from)
                     .map_err(|refusal| refused("git", &refusal))?;
-                (self.state.accepted, self.state.taken) = (None, None);
+                self.state.accepted = None;
+                self.state.taken = None;
                 Ok(Some(vec![(git.manifest.clone(), git.fetch(self)?)]))
             }
         }
@@ -88,12 +89,13 @@ impl AgentRun<'_> {
         let fact = |path: &str| {
             facts
                 .as_ref()
-                .and_then(|facts| facts.get(path.split('.').filter(|_| !path.is_empty())))
+                .and_then(|facts| facts.get(path.split_terminator('.')))
                 .unwrap_or(Json::Null)
         };
         let due = self.due_release(&assignment);
         let release = due.unwrap_or(&assignment);
-        let (host, labels) = (self.settings.host.as_ref(), &self.settings.labels);
+        let host = self.settings.host.as_ref();
+        let labels = &self.settings.labels;
         let bundles = release.bundles_for(&NodeIdentity { host, labels, fact: &fact })?;
         // Whoever has published it did not know this node, and so did not mean to take its manifests away.
         if bundles.is_empty() && release.bundles.iter().any(|bundle| !bundle.hosts.is_empty()) {
@@ -103,20 +105,24 @@ impl AgentRun<'_> {
         }
         let Assignment { allow_older, allow_removals, .. } = *release;
         let signer = assignment.signer.clone();
-        let revisions = Vec::from_iter(bundles.iter().map(|bundle| {
-            let (owner, signer, channel) =
-                (bundle.owner.clone(), signer.clone(), channel.to_owned());
-            Revision::Bundle {
-                digest: bundle.digest,
-                owner,
-                signer,
-                channel,
-                release: release.release(),
-                builtins: release.builtins.clone(),
-                allow_older,
-                allow_removals,
-            }
-        }));
+        let revisions: Vec<_> = bundles
+            .iter()
+            .map(|bundle| {
+                let owner = bundle.owner.clone();
+                let signer = signer.clone();
+                let channel = channel.to_owned();
+                Revision::Bundle {
+                    digest: bundle.digest,
+                    owner,
+                    signer,
+                    channel,
+                    release: release.release(),
+                    builtins: release.builtins.clone(),
+                    allow_older,
+                    allow_removals,
+                }
+            })
+            .collect();
         // A release also decides which manifests the node no longer gets.
         let assigned =
             self.state.manifests.iter().filter(|manifest| manifest.is_assigned).filter_map(
@@ -129,7 +135,7 @@ impl AgentRun<'_> {
                     _ => None,
                 },
             );
-        let owners = Vec::from_iter(bundles.iter().map(|bundle| &bundle.owner).chain(assigned));
+        let owners: Vec<_> = bundles.iter().map(|bundle| &bundle.owner).chain(assigned).collect();
         self.check_key(&signer, &owners)
             .map_err(|refusal| refused(&assignment.title(), &refusal))?;
         if is_new {
@@ -221,7 +227,7 @@ impl AgentRun<'_> {
     }
 
     fn is_gate_of(&self, gate: &Gate, assignment: &Assignment) -> bool {
-        let owners = Vec::from_iter(assignment.bundles.iter().map(|bundle| &bundle.owner));
+        let owners: Vec<_> = assignment.bundles.iter().map(|bundle| &bundle.owner).collect();
         (&gate.channel, gate.release) == (&assignment.channel, assignment.release())
             && (gate.signer == assignment.signer || self.check_key(&gate.signer, &owners).is_ok())
     }

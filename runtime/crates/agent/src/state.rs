@@ -266,9 +266,8 @@ impl AgentState {
 
     /// Replaces what the source wants.
     pub(crate) fn want(&mut self, wanted: Vec<(String, Revision)>) {
-        let mut earlier = BTreeMap::from_iter(
-            self.manifests.drain(..).map(|manifest| (manifest.name.clone(), manifest)),
-        );
+        let mut earlier: BTreeMap<_, _> =
+            self.manifests.drain(..).map(|manifest| (manifest.name.clone(), manifest)).collect();
         for (name, wanted) in wanted {
             // A manifest may move within a repository, or between git and releases.
             let is_moved = |state: &&ManifestState| match wanted {
@@ -407,7 +406,7 @@ impl AgentDirectory {
 
     /// Deletes the revisions that the state does not name, and what a killed run has left.
     pub(crate) fn prune(&self, state: &AgentState) {
-        let kept = BTreeSet::from_iter(state.revisions().map(|revision| self.path_of(revision)));
+        let kept: BTreeSet<_> = state.revisions().map(|revision| self.path_of(revision)).collect();
         for entry in fs::read_dir(self.revisions()).into_iter().flatten().flatten() {
             if !kept.contains(&entry.path()) {
                 let _ = fs::remove_file(entry.path()).or_else(|_| fs::remove_dir_all(entry.path()));

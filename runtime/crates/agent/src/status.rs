@@ -17,8 +17,8 @@ pub fn status(state_dir: &Path) -> Result<CommandResult, CommandError> {
             .unwrap_or_default()
             .replace(".000", "")
     };
-    let mut lines =
-        Vec::from_iter(state.pause.iter().map(|pause| format!("the agent {}", pause.message())));
+    let mut lines: Vec<_> =
+        state.pause.iter().map(|pause| format!("the agent {}", pause.message())).collect();
     match &state.last_agent_run {
         None => lines.push("the agent has not finished a run".to_owned()),
         Some(last) => {

@@ -94,7 +94,8 @@ pub(super) fn header(name: MemberName, size: u64) -> [u8; BLOCK_BYTES as usize] 
         header.set_mtime(0);
         header
     });
-    let (mut header, text) = (COMMON.clone(), name.text());
+    let mut header = COMMON.clone();
+    let text = name.text();
     // The longest name has 77 of the 100 bytes of the field.
     header.as_old_mut().name[..text.len()].copy_from_slice(text.as_bytes());
     header.set_size(size);

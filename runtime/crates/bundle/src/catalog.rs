@@ -184,7 +184,8 @@ fn syntax_error(error: serde_json::Error) -> CatalogError {
 /// Checks the nesting and the integers of a text in one pass, without recursion. Does not check
 /// that it is JSON.
 fn check_depth_and_integers(bytes: &[u8]) -> Result<(), CatalogError> {
-    let (mut depth, mut offset) = (0_usize, 0);
+    let mut depth = 0_usize;
+    let mut offset = 0;
     while offset < bytes.len() {
         match bytes[offset] {
             b'"' => offset = skip_string(bytes, offset),

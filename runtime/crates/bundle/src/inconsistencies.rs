@@ -24,7 +24,8 @@ fn sample() -> Catalog {
 }
 
 fn edge(prerequisite: &str, dependent: &str) -> Edge {
-    let (prerequisite, dependent) = (prerequisite.parse().unwrap(), dependent.parse().unwrap());
+    let prerequisite = prerequisite.parse().unwrap();
+    let dependent = dependent.parse().unwrap();
     Edge {
         prerequisite,
         dependent,

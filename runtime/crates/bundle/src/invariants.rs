@@ -223,12 +223,13 @@ fn check_resource(resource: &Resource) -> Result<(), CatalogError> {
         CatalogState::Skipped => {
             let is_empty =
                 resource.footprint() == Footprint::default() && resource.providers.is_none();
-            match is_empty && resource.control.as_deref().is_some_and(Control::always_skips) {
-                true => Ok(()),
-                false => Err(rule_error(
+            if is_empty && resource.control.as_deref().is_some_and(Control::always_skips) {
+                Ok(())
+            } else {
+                Err(rule_error(
                     resource,
                     "a skipped state needs a constant `control`, and no claims, effects or providers",
-                )),
+                ))
             }
         }
     }

@@ -116,7 +116,8 @@ impl Bundle {
             assets,
             layer.as_ref(),
         )?;
-        let (digest, catalog_digest) = (parts.digest(), parts.catalog_digest);
+        let digest = parts.digest();
+        let catalog_digest = parts.catalog_digest;
         let file = temporary_file(directory, |output| {
             assets.iter().try_for_each(|asset| write_content(output, asset))
         })?;
@@ -211,13 +212,13 @@ impl Bundle {
         let components = self.components().map(|digest| Ok((digest, self.component(digest)?)));
         let components: Vec<_> =
             components.collect::<Result<_, BundleError>>().map_err(io::Error::other)?;
-        let components =
-            Vec::from_iter(components.iter().map(|(digest, bytes)| (*digest, &**bytes)));
+        let components: Vec<_> =
+            components.iter().map(|(digest, bytes)| (*digest, &**bytes)).collect();
         let asset = |(&digest, &span): (&AssetDigest, &ByteRange)| {
             let file = AssetFile { path: directory.clone(), open: self.opener(digest, span) };
             BundleAsset { digest, size: span.size, content: AssetContent::File(file) }
         };
-        let assets = Vec::from_iter(self.inner.assets.iter().map(asset));
+        let assets: Vec<_> = self.inner.assets.iter().map(asset).collect();
         let catalog = self.catalog_bytes().map_err(io::Error::other)?;
         write_temporary(directory, &catalog, &components, &assets, layer.as_ref())
             .map_err(io::Error::other)
@@ -313,7 +314,8 @@ impl Bundle {
     }
 
     fn range_reader(&self, digest: AssetDigest, span: ByteRange) -> AssetReader {
-        let (offset, left) = (span.offset, span.size);
+        let offset = span.offset;
+        let left = span.size;
         AssetReader { bundle: self.clone(), digest, offset, left, hasher: Sha256::new() }
     }
 
@@ -648,7 +650,8 @@ fn check_blob<K>(
     let chunk =
         |left: u64| usize::try_from(left).unwrap_or(READ_BUFFER_BYTES).min(READ_BUFFER_BYTES);
     let mut buffer = vec![0; chunk(span.size)];
-    let (mut offset, mut left) = (span.offset, span.size);
+    let mut offset = span.offset;
+    let mut left = span.size;
     while left > 0 {
         let count = chunk(left);
         read_at(source, &mut buffer[..count], offset)?;

@@ -39,7 +39,8 @@ fn names(directory: &Path) -> Vec<String> {
 #[test]
 fn bundle_bytes_are_reproducible() {
     let directory = tempfile::tempdir().unwrap();
-    let (one, two) = (directory.path().join("one"), directory.path().join("two"));
+    let one = directory.path().join("one");
+    let two = directory.path().join("two");
     let mut parts = assets(&[b"a", b"b", b""]);
     let digest = write_sample(&one, 1, &parts).unwrap();
     parts.reverse();
@@ -56,7 +57,8 @@ fn file(path: std::path::PathBuf) -> AssetFile {
 #[test]
 fn written_bundle_reads_back() {
     let directory = tempfile::tempdir().unwrap();
-    let (source, path) = (directory.path().join("asset"), directory.path().join("a.wasm.tar"));
+    let source = directory.path().join("asset");
+    let path = directory.path().join("a.wasm.tar");
     let content: Vec<u8> = (0..300_001_u32).map(|n| n as u8).collect();
     std::fs::write(&source, &content).unwrap();
     let asset = BundleAsset {
@@ -128,7 +130,8 @@ fn write_rejects_unreadable_parts() {
 fn bundle_has_default_file_permissions() {
     use std::os::unix::fs::PermissionsExt as _;
     let directory = tempfile::tempdir().unwrap();
-    let (path, plain) = (directory.path().join("a.wasm.tar"), directory.path().join("plain"));
+    let path = directory.path().join("a.wasm.tar");
+    let plain = directory.path().join("plain");
     write_sample(&path, 1, &[]).unwrap();
     File::create(&plain).unwrap();
     let mode = |path: &Path| path.metadata().unwrap().permissions().mode();

@@ -128,7 +128,8 @@ pub(super) fn bundle_of(
 
 /// Returns a valid bundle with one component and `contents` as assets.
 pub(super) fn bundle(contents: &[&[u8]]) -> Vec<u8> {
-    let (component, assets) = (component(b""), assets(contents));
+    let component = component(b"");
+    let assets = assets(contents);
     let catalog = catalog::encode(&catalog_of(&component, &assets)).unwrap();
     bundle_of(&catalog, &[&component], &assets).unwrap().0
 }

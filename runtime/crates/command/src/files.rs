@@ -59,7 +59,8 @@ pub fn replace(path: &Path, text: &str) -> Result<(), CommandError> {
     staged.write_all(text.as_bytes()).map_err(write_error)?;
     #[cfg(unix)]
     {
-        let (user, group) = (metadata.uid(), metadata.gid());
+        let user = metadata.uid();
+        let group = metadata.gid();
         std::os::unix::fs::fchown(staged.as_file(), Some(user), Some(group))
             .map_err(write_error)?;
     }

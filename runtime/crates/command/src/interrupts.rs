@@ -55,7 +55,8 @@ impl Interrupts {
 
     /// Sleeps, and returns false if a signal ends that early.
     pub fn sleep(&self, time: Duration) -> bool {
-        let (before, end) = (self.count(), Instant::now() + time);
+        let before = self.count();
+        let end = Instant::now() + time;
         while self.count() == before && Instant::now() < end {
             std::thread::sleep(POLL_INTERVAL);
         }

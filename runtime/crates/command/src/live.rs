@@ -44,6 +44,6 @@ impl LiveResults {
         // The first line is the heading, and empty lines stood between the results.
         let has_heading = report.lines().nth(1).is_some();
         let rest = report.lines().skip(usize::from(has_heading)).filter(|line| !line.is_empty());
-        format!("\n{}\n", Vec::from_iter(rest).join("\n"))
+        format!("\n{}\n", rest.into_iter().collect::<Vec<_>>().join("\n"))
     }
 }

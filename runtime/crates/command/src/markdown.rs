@@ -10,7 +10,7 @@ pub fn code_block(lines: &[String]) -> String {
         }
         _ => format!("{line}\n"),
     };
-    format!("{fence}diff\n{}{fence}\n", String::from_iter(lines.iter().map(with_sign_first)))
+    format!("{fence}diff\n{}{fence}\n", lines.iter().map(with_sign_first).collect::<String>())
 }
 
 #[cfg(target_os = "linux")]

@@ -168,7 +168,7 @@ impl CommandOutput {
                 streams.final_record("error", "", Exit::Usage, ("error", fields));
             }
             let lines = host_access::terminal::block(text);
-            streams.stderr_text(&String::from_iter(lines.iter().map(|line| format!("{line}\n"))));
+            streams.stderr_text(&lines.iter().map(|line| format!("{line}\n")).collect::<String>());
         });
     }
 

@@ -31,7 +31,7 @@ impl<W: Write + IsTerminal> Write for EscapedOnTerminal<W> {
             return self.0.write(bytes);
         }
         let text = String::from_utf8_lossy(bytes).replace('\t', "    ");
-        let lines = Vec::from_iter(text.split('\n').map(host_access::text::escape));
+        let lines: Vec<_> = text.split('\n').map(host_access::text::escape).collect();
         self.0.write_all(lines.join("\n").as_bytes()).map(|()| bytes.len())
     }
 
@@ -66,9 +66,10 @@ pub fn stream(
     timeout: Duration,
     interrupts: &Interrupts,
 ) -> ProgramEnd {
-    let pass_on = |is_stderr, piece: &[u8]| match is_stderr {
-        true => EscapedOnTerminal(io::stderr()).write_all(piece),
-        false => {
+    let pass_on = |is_stderr, piece: &[u8]| {
+        if is_stderr {
+            EscapedOnTerminal(io::stderr()).write_all(piece)
+        } else {
             EscapedOnTerminal(io::stdout()).write_all(piece).and_then(|()| io::stdout().flush())
         }
     };
@@ -86,7 +87,8 @@ fn start(
 ) -> io::Result<(Child, mpsc::Receiver<Piece>)> {
     let (sender, pieces) = mpsc::sync_channel(1);
     let pipe = |is_stderr: bool| {
-        let ((mut reader, writer), sender) = (io::pipe()?, sender.clone());
+        let (mut reader, writer) = io::pipe()?;
+        let sender = sender.clone();
         std::thread::spawn(move || {
             let mut buffer = vec![0; 64 << 10];
             while let Ok(count @ 1..) = reader.read(&mut buffer)
@@ -120,7 +122,8 @@ fn watch(
         write(is_stderr, &piece).map_err(|error| format!("cannot write the output: {error}"))
     };
     let (mut child, pieces) = start(command, stdin, separates_stderr).map_err(failed)?;
-    let (deadline, seen) = (Instant::now() + timeout, interrupts.count());
+    let deadline = Instant::now() + timeout;
+    let seen = interrupts.count();
     let result = loop {
         let goes_on = match child.try_wait().map_err(failed)? {
             Some(status) if status.success() => break Ok(()),

@@ -28,7 +28,8 @@ pub fn destroys(plan: &Report) -> bool {
 /// Unless the answer is yes.
 pub fn ask(plan: &str, question: &str) -> Result<(), CommandError> {
     // The lock keeps the questions about several hosts apart.
-    let (mut stderr, mut answer) = (std::io::stderr().lock(), String::new());
+    let mut stderr = std::io::stderr().lock();
+    let mut answer = String::new();
     let asked = write!(stderr, "{plan}\n{question} [y/N] ")
         .and_then(|()| std::io::stdin().read_line(&mut answer));
     let is_yes = asked.is_ok() && ["y", "yes"].contains(&answer.trim().to_lowercase().as_str());

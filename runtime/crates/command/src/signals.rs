@@ -41,9 +41,11 @@ impl Interruptions {
         if !ignores_hangup()? {
             signals.add_signal(SIGHUP)?;
         }
-        let (first, is_over) = (Arc::new(AtomicI32::new(0)), Arc::new(AtomicBool::new(false)));
-        let (noted, over, interrupt) =
-            (Arc::clone(&first), Arc::clone(&is_over), Arc::clone(interrupt));
+        let first = Arc::new(AtomicI32::new(0));
+        let is_over = Arc::new(AtomicBool::new(false));
+        let noted = Arc::clone(&first);
+        let over = Arc::clone(&is_over);
+        let interrupt = Arc::clone(interrupt);
         thread::Builder::new().name("signals".into()).spawn(move || {
             for (number, signal) in signals.forever().enumerate() {
                 match number {

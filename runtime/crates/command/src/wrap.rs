@@ -10,7 +10,7 @@ const VERBATIM_INDENT: usize = 8;
 pub fn wrap(text: &str, width: Option<usize>) -> String {
     match width {
         Some(width) => {
-            Vec::from_iter(text.split('\n').map(|line| wrap_line(line, width))).join("\n")
+            text.split('\n').map(|line| wrap_line(line, width)).collect::<Vec<_>>().join("\n")
         }
         None => text.to_owned(),
     }
@@ -40,7 +40,8 @@ pub fn fill(line: &str, width: usize, hanging: &str) -> String {
         is_in_code ^= c == '`';
         c == ' ' && !is_in_code
     });
-    let (mut text, mut column) = (String::new(), 0);
+    let mut text = String::new();
+    let mut column = 0;
     for (index, word) in words.enumerate() {
         if column > hanging.len() && column + 1 + columns(word) > width {
             text = text + "\n" + hanging;

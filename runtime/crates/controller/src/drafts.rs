@@ -64,7 +64,8 @@ impl DraftChecker {
             return None;
         }
         let name: TypeName = name.parse().ok()?;
-        let (engine, request) = (&self.engine, &self.request);
+        let engine = &self.engine;
+        let request = &self.request;
         let describe = |name: &TypeName| {
             let modules = LoadedModules::from_paths(engine, request).ok()?;
             let modules = modules.with_builtins(engine, &BTreeSet::from([name])).ok()?;

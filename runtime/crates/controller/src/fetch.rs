@@ -61,7 +61,8 @@ pub fn fetch(
     request: &CompileRequest,
     update: bool,
 ) -> Result<Vec<FetchedRepository>, ControllerError> {
-    let (mut done, mut fetched) = (BTreeSet::new(), Vec::new());
+    let mut done = BTreeSet::new();
+    let mut fetched = Vec::new();
     loop {
         // Each new role can use others.
         let ParsedManifest { manifest, directory, .. } = ParsedManifest::new(request)?;
@@ -161,7 +162,8 @@ fn copy_repository(
     let io = |error: std::io::Error| format!("cannot write to `{}`: {error}", copies.display());
     create_copies_directory(directory, COPIES_DIRECTORY).map_err(io)?;
     let staging = tempfile::Builder::new().prefix(".new-").tempdir_in(&copies).map_err(io)?;
-    let (clone, new) = (staging.path().join("git"), staging.path().join("files"));
+    let clone = staging.path().join("git");
+    let new = staging.path().join("files");
     git(&["clone", "--quiet", "--bare", "--", &repository.url, &clone.to_string_lossy()])?;
     let name = match (locked, &repository.reference) {
         (Some(locked), _) => &locked.commit,
@@ -328,10 +330,12 @@ fn git(arguments: &[&str]) -> Result<Vec<u8>, String> {
         .output()
         .map_err(|error| format!("`git`: {}", spawn_error_message(&error)))?;
     let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-    match output.status.success() {
-        true => Ok(output.stdout),
-        false if stderr.is_empty() => Err(format!("`git` failed ({})", output.status)),
-        false => Err(stderr),
+    if output.status.success() {
+        Ok(output.stdout)
+    } else if stderr.is_empty() {
+        Err(format!("`git` failed ({})", output.status))
+    } else {
+        Err(stderr)
     }
 }
 

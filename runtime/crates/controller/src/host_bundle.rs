@@ -81,7 +81,8 @@ impl HostBundle {
 
     /// Returns the resources that only one of the bundles manages, or that they declare differently.
     pub fn differences(&self, other: &Self) -> BTreeSet<ResourceId> {
-        let (own, others) = (self.declarations(), other.declarations());
+        let own = self.declarations();
+        let others = other.declarations();
         let differs = |id: &&&ResourceId| own.get(*id) != others.get(*id);
         own.keys().chain(others.keys()).filter(differs).map(|id| (*id).clone()).collect()
     }
@@ -99,8 +100,8 @@ impl HostBundle {
         };
         let managed =
             catalog.resources.iter().filter(|resource| resource.state != CatalogState::Skipped);
-        let mut declarations =
-            BTreeMap::from_iter(managed.map(|resource| (&resource.id, declaration(resource))));
+        let mut declarations: BTreeMap<_, _> =
+            managed.map(|resource| (&resource.id, declaration(resource))).collect();
         let edges = catalog.edges.iter().map(|edge| (edge.dependent.clone(), json!(edge.key())));
         let secrets = self.secrets.iter();
         let secrets =

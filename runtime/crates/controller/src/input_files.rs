@@ -38,14 +38,13 @@ pub fn read_text(path: &Path) -> Result<String, ControllerError> {
 
 pub(super) fn into_text(path: &Path, bytes: Vec<u8>) -> Result<String, ControllerError> {
     String::from_utf8(bytes).map_err(|error| {
-        match runtime_bundle::looks_like_bundle(error.as_bytes()) {
-            true => ErrorKind::BadData
+        if runtime_bundle::looks_like_bundle(error.as_bytes()) {
+            ErrorKind::BadData
                 .error(format!("`{}` is a bundle, not a text file", path.display()))
                 .hint("use a bundle with `runtime inspect`, `runtime plan` or `runtime apply`")
-                .into(),
-            false => {
-                ErrorKind::BadData.error(format!("`{}` is not UTF-8 text", path.display())).into()
-            }
+                .into()
+        } else {
+            ErrorKind::BadData.error(format!("`{}` is not UTF-8 text", path.display())).into()
         }
     })
 }

@@ -108,9 +108,10 @@ impl HostsFile {
 
     /// Returns the path of a directory of variables.
     fn beside(&self, name: &str) -> PathBuf {
-        match self.is_stream() {
-            true => self.manifest_directory.clone().unwrap_or_default().join(name),
-            false => self.path.with_file_name(name),
+        if self.is_stream() {
+            self.manifest_directory.clone().unwrap_or_default().join(name)
+        } else {
+            self.path.with_file_name(name)
         }
     }
 
@@ -155,9 +156,10 @@ impl HostsFile {
         let failed = |reason| invalid_json(&self.path, reason);
         let project = self.project();
         project.check_named(&self.path)?;
-        let listed = match self.is_json() {
-            true => manifest::hosts_of_json(&self.json_text()?).map_err(failed)?,
-            false => self.is_hcl().then(Vec::new),
+        let listed = if self.is_json() {
+            manifest::hosts_of_json(&self.json_text()?).map_err(failed)?
+        } else {
+            self.is_hcl().then(Vec::new)
         };
         let Some(listed) = listed else {
             return Ok(self.read_with_ansible()?.into());
@@ -245,11 +247,11 @@ impl HostsFile {
     fn files_of(&self, hosts: &[Host]) -> BTreeMap<PathBuf, String> {
         const DIRECTORIES: [&str; 2] = ["group_vars", "host_vars"];
         let names = hosts.iter().flat_map(|host| host.labels.iter().chain([&host.name]));
-        let names = BTreeSet::from_iter(names.map(String::as_str));
+        let names: BTreeSet<_> = names.map(String::as_str).collect();
         let tops =
             [manifest_directory(&self.path), self.manifest_directory.clone().unwrap_or_default()];
-        let mut pending =
-            Vec::from_iter(tops.iter().flat_map(|top| DIRECTORIES.map(|name| top.join(name))));
+        let mut pending: Vec<_> =
+            tops.iter().flat_map(|top| DIRECTORIES.map(|name| top.join(name))).collect();
         pending.push(self.path.clone());
         let mut files = BTreeMap::new();
         while let Some(path) = pending.pop() {
@@ -388,7 +390,7 @@ fn entries(project: &Project, directory: &Path) -> Result<Vec<PathBuf>, Controll
     let is_read =
         |name: &str| !(name.starts_with('.') || name.ends_with('~') || name.ends_with(".md"));
     let entries = entries.iter().filter(|entry| is_read(&entry.file_name().to_string_lossy()));
-    let mut paths = Vec::from_iter(entries.map(|entry| entry.path()));
+    let mut paths: Vec<_> = entries.map(|entry| entry.path()).collect();
     paths.sort();
     Ok(paths)
 }

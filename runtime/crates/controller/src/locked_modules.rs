@@ -48,14 +48,16 @@ impl FetchedModule {
 
     /// Returns a line for each request that comes or goes, and for each attribute that may break a manifest.
     pub fn differences(&self) -> Vec<String> {
-        let (new, none) = (&self.locked, BTreeSet::new());
+        let new = &self.locked;
+        let none = BTreeSet::new();
         let requests = self.earlier.as_ref().map_or(&none, |earlier| &earlier.requests);
-        let mut lines =
-            Vec::from_iter(new.requests.difference(requests).map(|request| format!("+ {request}")));
+        let mut lines: Vec<_> =
+            new.requests.difference(requests).map(|request| format!("+ {request}")).collect();
         lines.extend(requests.difference(&new.requests).map(|request| format!("- {request}")));
         if let Some(earlier) = &self.earlier {
             let name = |attribute: &str| attribute.trim_end_matches(REQUIRED).to_owned();
-            let names = BTreeSet::from_iter(new.attributes.iter().map(|attribute| name(attribute)));
+            let names: BTreeSet<_> =
+                new.attributes.iter().map(|attribute| name(attribute)).collect();
             let removed = earlier
                 .attributes
                 .iter()
@@ -108,13 +110,15 @@ pub fn fetch_modules(
         let Some((ModuleSource::Registry(reference), _)) = &block.source else { continue };
         if !fetched.contains_key(&block.name) {
             let earlier = lock.modules.get(&block.name);
-            let module = match manifest.modules.iter().any(|own| std::ptr::eq(own, block)) {
-                true => fetch_module(block, reference, earlier, &files, request, options),
-                false => fetch_module_of_role(block, reference, earlier, &files, request, options),
+            let module = if manifest.modules.iter().any(|own| std::ptr::eq(own, block)) {
+                fetch_module(block, reference, earlier, &files, request, options)
+            } else {
+                fetch_module_of_role(block, reference, earlier, &files, request, options)
             };
             fetched.insert(&block.name, module?);
         }
-        let (name, locked) = (&block.name, &fetched[&block.name].0.locked);
+        let name = &block.name;
+        let locked = &fetched[&block.name].0.locked;
         if locked.source != reference.to_string() {
             let message = format!(
                 "the module `{name}` has two sources: `{}` and `{reference}`",
@@ -176,10 +180,8 @@ fn fetch_module(
     request: &CompileRequest,
     options: &ModuleFetchOptions<'_>,
 ) -> Result<(FetchedModule, Vec<u8>), ControllerError> {
-    let (registry, source) = (
-        Registry::new(Address::Registry(reference.clone()), options.client),
-        reference.to_string(),
-    );
+    let registry = Registry::new(Address::Registry(reference.clone()), options.client);
+    let source = reference.to_string();
     let result = |locked, is_new| FetchedModule {
         name: name.clone(),
         locked,

@@ -165,7 +165,9 @@ impl LoadedModules {
         files: &RecordedFiles,
     ) -> Result<Self, ControllerError> {
         let blocks = || manifest.with_roles().flat_map(|part| &part.modules);
-        let (mut errors, mut seen, mut size) = (Vec::new(), BTreeSet::new(), 0);
+        let mut errors = Vec::new();
+        let mut seen = BTreeSet::new();
+        let mut size = 0;
         for block in blocks() {
             let Some(source @ (origin, span)) = &block.source else { continue };
             let read_new = |(path, locked): (String, _)| {
@@ -288,12 +290,11 @@ impl LoadedModules {
         let builtins = engine.builtins();
         // The name of a provider starts with its type.
         let type_of = |name: &str| name.split('_').next().unwrap_or_default().to_owned();
-        let unknown = Vec::from_iter(
-            declared
-                .iter()
-                .map(|name| name.as_str())
-                .filter(|name| !self.files.contains_key(*name) && builtins.named(name).is_none()),
-        );
+        let unknown: Vec<_> = declared
+            .iter()
+            .map(|name| name.as_str())
+            .filter(|name| !self.files.contains_key(*name) && builtins.named(name).is_none())
+            .collect();
         let similar = builtins
             .iter()
             .map(|builtin| builtin.name)
@@ -342,7 +343,8 @@ impl LoadedModules {
     /// Checks that the type of a provider accepts providers, and that the names of the provider
     /// and of its module are unique.
     fn check(&self, provider: &Provider) -> Result<(), ControllerError> {
-        let (name, type_name) = (provider.name(), provider.type_name());
+        let name = provider.name();
+        let type_name = provider.type_name();
         let reason = match self.types.get(type_name) {
             None => format!("its resource type `{type_name}` has no module"),
             Some(module) if !module.description().has_providers => {

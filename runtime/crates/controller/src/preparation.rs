@@ -84,18 +84,19 @@ impl ParsedManifest {
         let files = RecordedFiles::open(&directory, request)
             .map(Arc::new)
             .map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
-        let texts = match is_directory {
-            true => manifest::texts_of("", &*files).map_err(|error| {
+        let texts = if is_directory {
+            manifest::texts_of("", &*files).map_err(|error| {
                 ErrorKind::BadData.error(format!(
                     "cannot read the manifest in `{}`: {}",
                     directory.display(),
                     error.describe()
                 ))
-            })?,
-            false => match request.unsaved.get(&request.manifest) {
+            })?
+        } else {
+            match request.unsaved.get(&request.manifest) {
                 Some(text) => vec![(name.clone(), text.clone())],
                 None => vec![(name.clone(), read_text(&request.manifest)?)],
-            },
+            }
         };
         let parse = |texts, inventory: &Inventory| {
             let mut manifest = manifest::read_texts(&name, texts, &inventory.hosts)
@@ -224,7 +225,8 @@ impl Preparation {
         let manifest = Arc::make_mut(&mut self.manifest);
         manifest.rollouts.splice(..0, inventory.rollouts.iter().cloned());
         manifest.sources = manifest.sources.joined(&inventory.sources);
-        (self.inventory, self.inputs.other_hosts) = (inventory.clone(), Some(facts));
+        self.inventory = inventory.clone();
+        self.inputs.other_hosts = Some(facts);
         for rollout in &self.manifest.rollouts {
             if rollout.selector != "all" {
                 self.select(&rollout.selector, &rollout.span)?;
@@ -290,7 +292,8 @@ impl Preparation {
         self.distrust_facts(&mut inputs);
         let rollouts = self.rollouts_of(host);
         let packed = self.pack(inputs, facts, &rollouts, None, progress)?;
-        let (catalog, assets) = (packed.encode_catalog()?, packed.asset_list());
+        let catalog = packed.encode_catalog()?;
+        let assets = packed.asset_list();
         let parts =
             PartSource::new(&catalog, &packed.components, &assets, packed.secrets.as_ref())?;
         let CompiledManifest { catalog, warnings, steps, secrets, .. } = packed.compiled;
@@ -506,7 +509,8 @@ impl Preparation {
         let acquire = self.acquirer(progress)?;
         self.check_placeholders(&inputs, facts, &acquire)?;
         let compile = |sources: &CompileInputs<'_>| {
-            let (files, acquire) = (Arc::clone(&sources.files), Arc::clone(&sources.acquire));
+            let files = Arc::clone(&sources.files);
+            let acquire = Arc::clone(&sources.acquire);
             let sources = CompileInputs { rollouts, files, acquire, cache, ..*sources };
             crate::compile::compile(Arc::clone(&self.manifest), &sources)
         };
@@ -645,8 +649,9 @@ impl BundleContents {
     }
 
     pub(super) fn write(&self, output: &Path) -> Result<BundleSummary, ControllerError> {
-        let (catalog, components, assets) =
-            (self.encode_catalog()?, self.component_list(), self.asset_list());
+        let catalog = self.encode_catalog()?;
+        let components = self.component_list();
+        let assets = self.asset_list();
         let (digest, size) =
             runtime_bundle::write(output, &catalog, &components, &assets, self.secrets.as_ref())?;
         Ok(BundleSummary { digest, size })
@@ -654,7 +659,8 @@ impl BundleContents {
 
     /// Writes the bundle to a temporary file without a name in `directory`.
     pub(super) fn write_temporary(&self, directory: &Path) -> Result<File, ControllerError> {
-        let (components, assets) = (self.component_list(), self.asset_list());
+        let components = self.component_list();
+        let assets = self.asset_list();
         Ok(runtime_bundle::write_temporary(
             directory,
             &self.encode_catalog()?,

@@ -84,10 +84,8 @@ impl Project {
     /// If the object is missing, or lies outside the project.
     pub fn confine(&self, path: &Path) -> Result<PathBuf, ControllerError> {
         let failed = |source| ControllerError::Input { path: path.to_owned(), source };
-        let (real, root) = (
-            absolute(path).canonicalize().map_err(failed)?,
-            self.root.canonicalize().map_err(failed)?,
-        );
+        let real = absolute(path).canonicalize().map_err(failed)?;
+        let root = self.root.canonicalize().map_err(failed)?;
         match real.strip_prefix(root) {
             Ok(inner) if !is_file_of_git(inner) => Ok(inner.to_owned()),
             _ => Err(ControllerError::OutsideProject { path: path.to_owned() }),
@@ -113,8 +111,8 @@ impl Project {
 
     /// Fails unless an object, its directory and the target of a link belong to somebody whom the user trusts.
     pub fn check_owner(&self, path: &Path) -> Result<(), ControllerError> {
-        let (full, failed) =
-            (absolute(path), |source| ControllerError::Input { path: path.to_owned(), source });
+        let full = absolute(path);
+        let failed = |source| ControllerError::Input { path: path.to_owned(), source };
         for object in [
             full.canonicalize().map_err(failed)?,
             if full.is_dir() { full.clone() } else { full.with_file_name(".") },

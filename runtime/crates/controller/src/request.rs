@@ -66,7 +66,8 @@ impl CompileRequest {
     }
 
     pub(crate) fn engine(&self) -> Result<Engine, EngineError> {
-        let (builtins, cache) = (self.builtins, self.cache.clone());
+        let builtins = self.builtins;
+        let cache = self.cache.clone();
         self.engine.get_or_start(EngineOptions { builtins, cache, ..EngineOptions::default() })
     }
 
@@ -77,7 +78,8 @@ impl CompileRequest {
     /// Checks each path that the command line names.
     pub(crate) fn check_paths(&self) -> Result<(), crate::ControllerError> {
         let facts = if let TargetFacts::File(path) = &self.facts { Some(path) } else { None };
-        let (project, modules) = (self.project(), self.modules.iter().map(|(_, path)| path));
+        let project = self.project();
+        let modules = self.modules.iter().map(|(_, path)| path);
         [&self.manifest]
             .into_iter()
             .chain(&self.variable_files)

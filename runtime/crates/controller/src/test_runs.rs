@@ -77,7 +77,8 @@ impl TestFile {
         run: &TestRun,
         machine_facts: Option<&Json>,
     ) -> Result<(TestResult, Option<File>), ControllerError> {
-        let (facts, mut bundle) = (machine_facts.or(run.facts.as_ref()), None);
+        let facts = machine_facts.or(run.facts.as_ref());
+        let mut bundle = None;
         let failures = match self.prepared.compile_test(run, facts, Arc::clone(&self.progress)) {
             Ok(packed) => {
                 bundle =
@@ -191,7 +192,8 @@ fn failures_of(
 
 /// Returns true if a chain of dependencies leads from `first` to `id`.
 fn depends_on(catalog: &Catalog, id: &ResourceId, first: &ResourceId) -> bool {
-    let (mut reached, mut next) = (BTreeSet::from([first]), vec![first]);
+    let mut reached = BTreeSet::from([first]);
+    let mut next = vec![first];
     while let Some(prerequisite) = next.pop() {
         for edge in catalog.edges.iter().filter(|edge| edge.prerequisite == *prerequisite) {
             if reached.insert(&edge.dependent) {

@@ -17,7 +17,7 @@ pub(crate) fn decrypt(vault: &str, password: &[u8]) -> Result<String, &'static s
     if !matches!(header.split(';').collect::<Vec<_>>()[..], [_, "1.1" | "1.2", "AES256", ..]) {
         return Err("its version or cipher is not known");
     }
-    let body = hex::decode(String::from_iter(body.split_whitespace())).map_err(|_| DAMAGED)?;
+    let body = hex::decode(body.split_whitespace().collect::<String>()).map_err(|_| DAMAGED)?;
     let parts = body.split(|byte| *byte == b'\n').map(hex::decode).collect::<Result<Vec<_>, _>>();
     let [salt, tag, mut text] =
         parts.ok().and_then(|parts| <[_; 3]>::try_from(parts).ok()).ok_or(DAMAGED)?;

@@ -132,10 +132,10 @@ impl AssignedBundle {
     /// Describes its nodes: `web, os.id = "debian"`.
     pub fn nodes(&self) -> String {
         let audience =
-            Vec::from_iter(self.audience.union(&self.hosts).map(String::as_str)).join(" or ");
+            self.audience.union(&self.hosts).map(String::as_str).collect::<Vec<_>>().join(" or ");
         let facts = self.facts.iter().map(|(path, value)| format!("{path} = {value}"));
         let conditions = self.labels.iter().cloned().chain([audience]).chain(facts);
-        match Vec::from_iter(conditions.filter(|condition| !condition.is_empty())).join(", ") {
+        match conditions.filter(|condition| !condition.is_empty()).collect::<Vec<_>>().join(", ") {
             text if text.is_empty() => "all".to_owned(),
             text => host_access::terminal::line(&host_access::text::truncate(text, 200)),
         }
@@ -225,7 +225,8 @@ impl Assignment {
         &self,
         node: &NodeIdentity<'_>,
     ) -> Result<Vec<&AssignedBundle>, DistributionError> {
-        let mut selected = Vec::from_iter(self.bundles.iter().filter(|bundle| bundle.is_for(node)));
+        let mut selected: Vec<_> =
+            self.bundles.iter().filter(|bundle| bundle.is_for(node)).collect();
         let all = selected.clone();
         selected.retain(|bundle| {
             !all.iter().any(|other| {
@@ -236,8 +237,10 @@ impl Assignment {
             if let Some(second) =
                 selected[index + 1..].iter().find(|bundle| bundle.owner == first.owner)
             {
-                let (title, owner, first, second) =
-                    (self.title(), &first.owner, first.nodes(), second.nodes());
+                let title = self.title();
+                let owner = &first.owner;
+                let first = first.nodes();
+                let second = second.nodes();
                 let message = format!(
                     "{title} has two bundles of `{owner}` for this node: one for {first}, and one for {second}"
                 );
@@ -288,15 +291,16 @@ mod tests {
             &["base debian", "base rocky", "site", "site web", "site db", "site db web1"],
         );
         let selected = |labels: &[&str], hostname: &str| {
-            let labels = Vec::from_iter(labels.iter().map(|&label| label.to_owned()));
+            let labels: Vec<_> = labels.iter().map(|&label| label.to_owned()).collect();
             let fact = |path: &str| if path == "os.id" { "rocky".into() } else { hostname.into() };
             let bundles =
                 all.bundles_for(&NodeIdentity { host: None, labels: &labels, fact: &fact }).ok()?;
             Some(
-                Vec::from_iter(
-                    bundles.iter().map(|bundle| format!("{}: {}", bundle.owner, bundle.nodes())),
-                )
-                .join("; "),
+                bundles
+                    .iter()
+                    .map(|bundle| format!("{}: {}", bundle.owner, bundle.nodes()))
+                    .collect::<Vec<_>>()
+                    .join("; "),
             )
         };
         assert_eq!(selected(&[], "a").unwrap(), r#"base: os.id = "rocky"; site: all"#);

@@ -160,7 +160,7 @@ mod tests {
     fn tag_limits_the_version() {
         let allowed = |version: &str| {
             let tags = ["1", "1.2", "1.2.3", "1.2.3-rc.1", "1.20", "2", "latest"].into_iter();
-            Vec::from_iter(tags.filter(|tag| tag_allows(tag, &version.parse().unwrap())))
+            tags.filter(|tag| tag_allows(tag, &version.parse().unwrap())).collect::<Vec<_>>()
         };
         assert_eq!(allowed("1.2.3"), ["1", "1.2", "1.2.3", "latest"]);
         assert_eq!(allowed("1.2.3-rc.1"), ["1.2.3-rc.1", "latest"]);

@@ -127,7 +127,8 @@ impl Registry {
 }
 
 fn read_manifest(pack: &mut GzDecoder<File>) -> io::Result<Vec<u8>> {
-    let (mut size, mut manifest) = ([0; 8], Vec::new());
+    let mut size = [0; 8];
+    let mut manifest = Vec::new();
     pack.read_exact(&mut size)?;
     pack.take(u64::from_be_bytes(size).min(MAX_MANIFEST_BYTES)).read_to_end(&mut manifest)?;
     Ok(manifest)

@@ -135,13 +135,15 @@ impl Registry {
         )?;
         let missing = || DistributionError::transfer(format!("{subject} is missing"));
         let mut reader = reader.ok_or_else(missing)?.take(blob.size);
-        let (mut hasher, mut buffer) = (Sha256::new(), vec![0; 64 << 10]);
+        let mut hasher = Sha256::new();
+        let mut buffer = vec![0; 64 << 10];
         while reader.limit() > 0 {
             let count = match reader.read(&mut buffer) {
                 Ok(count @ 1..) => count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 end => {
-                    let (received, size) = (blob.size - reader.limit(), blob.size);
+                    let received = blob.size - reader.limit();
+                    let size = blob.size;
                     let reason = end.err().map(|error| format!(": {error}")).unwrap_or_default();
                     return Err(DistributionError::refused(format!(
                         "{subject} ends in the middle, after {received} of {size} bytes{reason}"
@@ -183,8 +185,8 @@ impl Registry {
         write: impl FnOnce(&mut File) -> io::Result<()>,
     ) -> Result<Blob, DistributionError> {
         let stage = || {
-            let (mut file, mut hasher) =
-                (tempfile::tempfile_in(&self.scratch)?, HashingSink(Sha256::new()));
+            let mut file = tempfile::tempfile_in(&self.scratch)?;
+            let mut hasher = HashingSink(Sha256::new());
             write(&mut file)?;
             file.rewind()?;
             let size = io::copy(&mut file, &mut hasher)?;
@@ -242,7 +244,7 @@ fn open_regular(path: &Path) -> io::Result<File> {
 fn write_public(path: &Path, content: impl Read) -> io::Result<()> {
     let directory = path.parent().unwrap_or(path);
     #[cfg(unix)]
-    let missing = Vec::from_iter(directory.ancestors().take_while(|path| !path.exists()));
+    let missing = directory.ancestors().take_while(|path| !path.exists()).collect::<Vec<_>>();
     fs::create_dir_all(directory)?;
     // The user of a web server must get in, whatever the umask.
     #[cfg(unix)]

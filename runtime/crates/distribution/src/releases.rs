@@ -394,7 +394,7 @@ impl Registry {
             .map(|bundle| bundle.pack.with_type(PACK_TYPE));
         let parts =
             releases.flat_map(|release| &release.parts).map(|part| part.with_type(PART_TYPE));
-        let layers = Vec::from_iter(BTreeSet::from_iter(packs.chain(parts)));
+        let layers: Vec<_> = packs.chain(parts).collect::<BTreeSet<_>>().into_iter().collect();
         let manifest = OciManifest { config, layers }.to_bytes(Some(RELEASE_TYPE));
         self.put_manifest(self.tag(), &manifest)?;
         if matches!(self.address, Address::Registry(_)) {
@@ -416,8 +416,8 @@ impl BundleUpload {
     pub fn open(BundleToPush { labels, path }: &BundleToPush) -> Result<Self, DistributionError> {
         let invalid = |source| DistributionError::Bundle { path: path.clone(), source };
         let bundle = Bundle::open(path).map_err(invalid)?;
-        let (parts, catalog) =
-            (bundle.parts().map_err(invalid)?, bundle.catalog().map_err(invalid)?);
+        let parts = bundle.parts().map_err(invalid)?;
+        let catalog = bundle.catalog().map_err(invalid)?;
         let mut upload = Self::new(path, Arc::new(parts), &catalog)?;
         // A bundle for one host may serve as that of its group.
         upload.assigned.labels = if labels.is_empty() {

@@ -90,7 +90,9 @@ pub(super) fn read_checked(path: &Path) -> Option<Vec<u8>> {
     if fs::symlink_metadata(path).ok().filter(fs::Metadata::is_file)?.len() > MAX_FILE_BYTES {
         return None;
     }
-    let (mut file, mut digest, mut code) = (fs::File::open(path).ok()?, [0; 32], Vec::new());
+    let mut file = fs::File::open(path).ok()?;
+    let mut digest = [0; 32];
+    let mut code = Vec::new();
     file.read_exact(&mut digest).and_then(|()| file.read_to_end(&mut code)).ok()?;
     (blake3::hash(&code) == digest).then_some(code)
 }

@@ -200,7 +200,8 @@ impl<K: ComponentWorld> Component<K> {
         declared: Option<&Arc<DeclaredType>>,
     ) -> Result<Self, EngineError> {
         let world = |source| EngineError::IncompatibleWorld { digest, source };
-        let (linkers, is_builtin) = (Arc::clone(&engine.linkers), engine.is_builtin(digest));
+        let linkers = Arc::clone(&engine.linkers);
+        let is_builtin = engine.is_builtin(digest);
         let definition = link_definition(&linkers, code, declared).map_err(world)?;
         let loaded = Self(Arc::new(ComponentInner {
             wasmtime: code.engine().clone(),

@@ -21,14 +21,15 @@ pub(super) fn add_to_linker<T: 'static>(
     declared: Option<&Arc<DeclaredType>>,
 ) -> wasmtime::Result<()> {
     let Some(declared) = declared else { return Ok(()) };
-    let (mut source, [of_outline, of_expressions]) =
-        (linker.instance(SOURCE_IMPORT)?, [declared; 2].map(Arc::clone));
+    let mut source = linker.instance(SOURCE_IMPORT)?;
+    let [of_outline, of_expressions] = [declared; 2].map(Arc::clone);
     source.func_wrap("outline", move |_, ()| Ok((of_outline.outline.clone(),)))?;
     let has_overrun = AtomicBool::new(false);
     source.func_wrap("evaluate", move |_, (index, variables): (u32, String)| {
         // Nothing can interrupt a regular expression, so a thread that overruns is left behind. The
         // type then evaluates no more.
-        let (declared, (sender, receiver)) = (Arc::clone(&of_expressions), mpsc::channel());
+        let declared = Arc::clone(&of_expressions);
+        let (sender, receiver) = mpsc::channel();
         if !has_overrun.load(Ordering::Relaxed) {
             let evaluate = move || declared.evaluate(index as usize, &variables);
             std::thread::spawn(move || sender.send(on_large_stack(evaluate)));

@@ -79,7 +79,8 @@ impl<K: ComponentWorld> Session<K> {
     /// Starts a call with a new deadline.
     pub(super) fn begin(&mut self, function: &'static str) {
         self.store.data_mut().hide_inputs();
-        (self.function, self.started) = (function, Instant::now());
+        self.function = function;
+        self.started = Instant::now();
         let limit = self.component.definition_deadline();
         clock::limit_processor_time(&mut self.store, limit, |data| data.evaluation_time);
     }

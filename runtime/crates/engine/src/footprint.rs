@@ -58,7 +58,8 @@ fn normal_effect(mut effect: Effect) -> Result<Effect, String> {
     if effect.domain == SECRET {
         let form =
             effect.key.to_string().parse::<SecretForm>().map_err(|error| error.to_string())?;
-        let (key, actions) = (form.to_string().as_str().into(), vec!["read".to_owned()]);
+        let key = form.to_string().as_str().into();
+        let actions = vec!["read".to_owned()];
         let qualifier = effect.qualifier.as_deref().map(crate::convert::message);
         return Ok(Effect { key, actions, qualifier, ..effect });
     }

@@ -182,7 +182,8 @@ impl Attempt {
         within: Duration,
         reason: &LifecycleContext,
     ) -> Result<Vec<CompositionConflict>, AttemptError> {
-        let (own_start, own_limit) = (self.started, self.limit);
+        let own_start = self.started;
+        let own_limit = self.limit;
         self.set_deadline(Instant::now(), within);
         let answer = self.ask_for_conflicts(group, reason).await;
         let elapsed = self.started.elapsed();
@@ -198,7 +199,8 @@ impl Attempt {
     }
 
     fn set_deadline(&mut self, started: Instant, limit: Duration) {
-        (self.started, self.limit) = (started, limit);
+        self.started = started;
+        self.limit = limit;
         clock::set_deadline(&mut self.store, started + limit);
         self.host().set_deadline(started + limit);
     }
@@ -242,8 +244,8 @@ impl Attempt {
             self.guest.call_check(&mut self.store, &desired, &context),
         )
         .await;
-        let (answer, exposed_secret) =
-            (self.convert_answer(FUNCTION, answer)?, self.host().exposed_secret.take());
+        let answer = self.convert_answer(FUNCTION, answer)?;
+        let exposed_secret = self.host().exposed_secret.take();
         match answer {
             wit::CheckResult::InSync(_) if let Some(message) = exposed_secret => {
                 Err(LifecycleError::exposed(message).into())
@@ -495,7 +497,8 @@ impl Attempt {
                     let hint = attribute
                         .map(|name| format!("it is about `{name}`: the reference of the type says what its values may contain"));
                     let message = of_host.unwrap_or_else(|| host_functions::log::WITHHELD_MESSAGE.to_owned());
-                    (error.diagnostic.message, error.diagnostic.hint) = (message, hint);
+                    error.diagnostic.message = message;
+error.diagnostic.hint = hint;
                 }
                 error.into()
             }),

@@ -105,12 +105,11 @@ impl ComponentWorld for ResourceTypeWorld {
         let described = convert::description(session.returned(answer)?);
         Ok(described.and_then(|description| {
             registration::check(&description)?;
-            match description.selectors.stable_id.is_some() && session.lacks_read() {
-                true => Err(
-                    "a type with a stable id must implement `read` (in the SDK: `read_recorded`)"
-                        .into(),
-                ),
-                false => Ok(description),
+            if description.selectors.stable_id.is_some() && session.lacks_read() {
+                Err("a type with a stable id must implement `read` (in the SDK: `read_recorded`)"
+                    .into())
+            } else {
+                Ok(description)
             }
         }))
     }
@@ -384,7 +383,8 @@ impl TypeSession {
         right: &Json,
     ) -> Result<bool, DefinitionError> {
         self.begin("equal");
-        let (left, right) = (self.argument(left)?, self.argument(right)?);
+        let left = self.argument(left)?;
+        let right = self.argument(right)?;
         let guest = self.required("records", |exports| &exports.records)?;
         let answer = guest.call_equal(&mut self.store, attribute, &left, &right);
         self.answer(answer)
@@ -398,7 +398,8 @@ impl TypeSession {
         desired: &Json,
     ) -> Result<bool, DefinitionError> {
         self.begin("must-replace");
-        let (prior, desired) = (self.argument(prior)?, self.argument(desired)?);
+        let prior = self.argument(prior)?;
+        let desired = self.argument(desired)?;
         let guest = self.required("records", |exports| &exports.records)?;
         let answer = guest.call_must_replace(&mut self.store, attribute, &prior, &desired);
         self.answer(answer)
@@ -412,7 +413,8 @@ impl TypeSession {
         observed: &Json,
     ) -> Result<bool, DefinitionError> {
         self.begin("must-replace-on-drift");
-        let (recorded, observed) = (self.argument(recorded)?, self.argument(observed)?);
+        let recorded = self.argument(recorded)?;
+        let observed = self.argument(observed)?;
         let guest = self.required("records", |exports| &exports.records)?;
         let answer =
             guest.call_must_replace_on_drift(&mut self.store, output, &recorded, &observed);

@@ -34,7 +34,8 @@ fn contract_version(interface: &str) -> Option<(u32, u32)> {
 /// Fails if `component` was built for another major version of the contract, or imports functions
 /// of a later minor version.
 pub(super) fn check(component: &Component, digest: ComponentDigest) -> Result<(), EngineError> {
-    let (ty, engine) = (component.component_type(), component.engine());
+    let ty = component.component_type();
+    let engine = component.engine();
     let names = ty.imports(engine).chain(ty.exports(engine)).map(|(name, _)| name);
     let versions: Vec<(u32, u32)> = names.filter_map(contract_version).collect();
     if let Some(&(major, minor)) = versions.iter().find(|(major, _)| *major != CONTRACT_VERSION.0) {
@@ -63,8 +64,9 @@ fn missing_functions(component: &Component) -> wasmtime::Result<Vec<String>> {
     let mut of_node = Linker::<super::store::LifecycleState>::new(engine);
     host_functions::add_to_linker(&mut of_node)?;
     let mut of_definition = super::component::definition_linker(engine)?;
-    let (ty, (major, minor), mut missing) =
-        (component.component_type(), CONTRACT_VERSION, Vec::new());
+    let ty = component.component_type();
+    let (major, minor) = CONTRACT_VERSION;
+    let mut missing = Vec::new();
     for (name, import) in ty.imports(engine).filter(|(name, _)| contract_version(name).is_some()) {
         let ComponentItem::ComponentInstance(instance) = import.ty else { continue };
         let own_name = format!("{}@{major}.{minor}.0", unversioned(name));

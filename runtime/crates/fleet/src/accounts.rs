@@ -132,7 +132,7 @@ impl Accounts {
             }
             claims["limits"]["wildcards"] = true.into();
             claims["revocations"] =
-                json!(BTreeMap::from_iter(revoked.iter().map(|key| (key, FOR_EVER))));
+                json!(revoked.iter().map(|key| (key, FOR_EVER)).collect::<BTreeMap<_, _>>());
             (key.public_key(), self.operator.token(&key.public_key(), name, claims, issued))
         };
         [

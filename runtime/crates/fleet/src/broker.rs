@@ -217,10 +217,11 @@ impl Broker {
         const SECOND: u64 = 1_000_000_000;
         let bucket = |bucket: Bucket| json!({ "name": format!("KV_{}", bucket.0), "subjects": [bucket.subject(">")], "max_msgs_per_subject": 1 });
         let mut history = bucket(HISTORY);
-        (history["max_msgs_per_subject"], history["duplicate_window"]) =
-            (MAX_REPORTS.into(), (3_600 * SECOND).into());
+        history["max_msgs_per_subject"] = MAX_REPORTS.into();
+        history["duplicate_window"] = (3_600 * SECOND).into();
         for mut stream in [bucket(ROLLOUT), bucket(SECRETS), bucket(LAST_REPORTS), history] {
-            (stream["num_replicas"], stream["allow_direct"]) = (replicas.into(), true.into());
+            stream["num_replicas"] = replicas.into();
+            stream["allow_direct"] = true.into();
             let name = stream["name"].as_str().unwrap_or_default();
             if self.stream_state(name).await?.is_null() {
                 let subject = format!("$JS.API.STREAM.CREATE.{name}");

@@ -126,17 +126,17 @@ impl FleetDirectory {
             let message = format!("`{}` is not empty", path.display());
             return Err(usage(message, "name another directory with `--fleet`"));
         }
-        let names = BTreeSet::from_iter(settings.servers.iter().map(ServerAddress::name));
+        let names: BTreeSet<_> = settings.servers.iter().map(ServerAddress::name).collect();
         if ![1, 3, 5].contains(&settings.servers.len()) || names.len() < settings.servers.len() {
             let message = "a fleet needs 1, 3 or 5 different servers".to_owned();
             return Err(usage(message, "a cluster works while more than half of them do"));
         }
         let failed =
             |error| DistributionError::refused(format!("cannot make a certificate: {error}"));
-        let (accounts, authority) =
-            (Accounts::generate(), CertificateAuthority::generate().map_err(failed)?);
-        let ((ca_certificate, ca_key), account_settings) =
-            (authority.pem(), accounts.server_settings());
+        let accounts = Accounts::generate();
+        let authority = CertificateAuthority::generate().map_err(failed)?;
+        let (ca_certificate, ca_key) = authority.pem();
+        let account_settings = accounts.server_settings();
         files::write(&path.join(".gitignore"), b"*.key\n*.creds\nservers/\n", PUBLIC)?;
         let mut directories = Vec::new();
         for server in &settings.servers {
@@ -192,7 +192,8 @@ impl FleetDirectory {
             ca_file: files::modified(&registry_ca).map(|_| registry_ca),
             ..client
         };
-        let (labels, login_file) = (BTreeMap::new(), path.join(LOGIN_FILE));
+        let labels = BTreeMap::new();
+        let login_file = path.join(LOGIN_FILE);
         Ok(Self { path: path.to_owned(), settings, keys, signed_keys, labels, client, login_file })
     }
 
@@ -235,7 +236,8 @@ impl FleetDirectory {
             && list.signer == self.keys.signer
             && list.signed_at > self.keys.signed_at
         {
-            (self.keys, self.signed_keys) = (list, String::from_utf8_lossy(signed).into_owned());
+            self.keys = list;
+            self.signed_keys = String::from_utf8_lossy(signed).into_owned();
         }
     }
 
@@ -279,7 +281,7 @@ impl FleetDirectory {
 
     pub async fn remove_operator(&mut self, name: &str) -> Result<()> {
         let remove = |list: &mut KeyList, _: &Accounts| {
-            let names = Vec::from_iter(list.operators.keys().cloned()).join(", ");
+            let names = list.operators.keys().cloned().collect::<Vec<_>>().join(", ");
             let unknown = || {
                 usage(
                     format!("the fleet has no operator `{name}`"),

@@ -65,7 +65,7 @@ pub(crate) fn list(directory: &Path) -> Result<Vec<PathBuf>> {
     };
     let entries = entries.map_err(failed("read", directory))?.into_iter();
     let visible = entries.filter(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
-    let mut paths = Vec::from_iter(visible.map(|entry| entry.path()));
+    let mut paths: Vec<_> = visible.map(|entry| entry.path()).collect();
     paths.sort();
     Ok(paths)
 }

@@ -288,8 +288,8 @@ impl Member {
             .subscribe(ROLLOUT.subject(crate::broker::ROLL_CALL_KEY))
             .await
             .map_err(|_| ended())?;
-        let (client, own) =
-            (broker.client.clone(), format!("{}.{}", crate::broker::GET_SECRETS, self.id.as_str()));
+        let client = broker.client.clone();
+        let own = format!("{}.{}", crate::broker::GET_SECRETS, self.id.as_str());
         // A task of its own, so that the node also answers during a run.
         tokio::spawn(async move {
             while calls.next().await.is_some() {
@@ -304,7 +304,8 @@ impl Member {
             is_current: false,
             retry: FIRST_RETRY,
         };
-        let (mut due, mut is_settled) = (Instant::now() + LAST_RETRY, false);
+        let mut due = Instant::now() + LAST_RETRY;
+        let mut is_settled = false;
         loop {
             tokio::select! {
                 () = connected.notified() => (hints.is_current, due) = (false, Instant::now()),
@@ -350,7 +351,8 @@ impl Member {
             let secrets = self.fetch_secrets(broker).await?;
             hints.is_run_due |=
                 hints.secrets.as_ref() != Some(&secrets) && self.has_other_secrets(&secrets);
-            (hints.secrets, hints.is_current) = (Some(secrets), true);
+            hints.secrets = Some(secrets);
+            hints.is_current = true;
         }
         self.send_reports(broker).await
     }

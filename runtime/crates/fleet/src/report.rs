@@ -132,7 +132,7 @@ impl NodeState {
     }
 
     fn limit(&mut self) {
-        let mut signers = Vec::from_iter(std::mem::take(&mut self.changed_by));
+        let mut signers: Vec<_> = std::mem::take(&mut self.changed_by).into_iter().collect();
         signers.sort_by_key(|(_, release)| std::cmp::Reverse(release.pushed_at));
         self.changed_by = signers.into_iter().take(MAX_SIGNERS).collect();
         self.secrets = std::mem::take(&mut self.secrets).into_iter().take(MAX_SECRETS).collect();
@@ -191,7 +191,8 @@ mod tests {
 
     #[test]
     fn only_the_node_signs_its_report() {
-        let (own, other) = (KeyPair::new_user(), KeyPair::new_user());
+        let own = KeyPair::new_user();
+        let other = KeyPair::new_user();
         let node = NodeId::try_from(own.public_key()).unwrap();
         let texts = vec!["\u{1b}[2J\"\\".repeat(9_000); 999];
         let [failures, warnings, notes, summaries, changes] =

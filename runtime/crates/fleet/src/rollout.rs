@@ -58,13 +58,15 @@ impl WaveProgress {
     }
 
     fn at(gate: &Gate, nodes: &[NodeView], silent_after: u64, now: i64) -> Self {
-        let (mut progress, mut affected, mut causes) =
-            (Self::default(), 0, BTreeMap::<&str, usize>::new());
+        let mut progress = Self::default();
+        let mut affected = 0;
+        let mut causes = BTreeMap::<&str, usize>::new();
         let is_late = now
             >= gate
                 .opened
                 .saturating_add_unsigned(gate.settings.timeout.saturating_add(gate.spread));
-        let (is_counted, mut absent) = (counts_for(gate, silent_after), 0);
+        let is_counted = counts_for(gate, silent_after);
+        let mut absent = 0;
         for node in
             nodes.iter().filter(|node| gate.reaches(node.enrolment.id()) && !takes_no_part(node))
         {
@@ -144,7 +146,7 @@ impl WaveProgress {
             .into_iter()
             .filter(|count| count.0 > 0);
         let counts = [(self.good, "good")].into_iter().chain(counts);
-        Vec::from_iter(counts.map(|(count, word)| format!("{count} {word}"))).join(", ")
+        counts.map(|(count, word)| format!("{count} {word}")).collect::<Vec<_>>().join(", ")
     }
 }
 
@@ -172,7 +174,7 @@ fn is_canary(node: &&NodeView) -> bool {
 pub fn check_start(view: &FleetView) -> Result<()> {
     view.hold.as_ref().map_or(Ok(()), |hold| Err(hold.refusal()))?;
     let live = view.nodes.iter().filter(|node| is_live(node)).count();
-    let canaries = Vec::from_iter(view.nodes.iter().filter(is_canary));
+    let canaries: Vec<_> = view.nodes.iter().filter(is_canary).collect();
     let message = if live == 0 || view.count(NodeStatus::Silent) > live {
         format!("only {live} of {} nodes report and apply", view.nodes.len())
     } else if !canaries.is_empty() && !canaries.into_iter().any(is_live) {
@@ -216,8 +218,8 @@ pub fn first_gate(
         nodes.iter().filter(is_canary).map(|node| gate.position(node.enrolment.id())).collect();
     let mut kinds = BTreeMap::<_, Vec<_>>::new();
     for node in nodes.iter().filter(|node| is_live(node)) {
-        let labels =
-            Vec::from_iter(node.enrolment.labels.iter().filter(|label| *label != CANARY_LABEL));
+        let labels: Vec<_> =
+            node.enrolment.labels.iter().filter(|label| *label != CANARY_LABEL).collect();
         let rank =
             (!is_canary(&node), node.status != NodeStatus::Ok, gate.position(node.enrolment.id()));
         kinds
@@ -225,7 +227,7 @@ pub fn first_gate(
             .or_default()
             .push(rank);
     }
-    let mut kinds = Vec::from_iter(kinds.into_values());
+    let mut kinds: Vec<_> = kinds.into_values().collect();
     kinds.sort_by_key(|kind| std::cmp::Reverse(kind.len()));
     gate.first =
         kinds.iter().take(MAX_KINDS).filter_map(|kind| Some(kind.iter().min()?.2)).collect();
@@ -250,7 +252,7 @@ fn reached(gate: &Gate, nodes: &[NodeView]) -> usize {
 fn at_wave(gate: &Gate, wave: usize, nodes: &[NodeView]) -> Gate {
     let gate = Gate { wave, threshold: 0, ..gate.clone() };
     let others = nodes.iter().filter(|node| !gate.reaches(node.enrolment.id()));
-    let mut positions = Vec::from_iter(others.map(|node| gate.position(node.enrolment.id())));
+    let mut positions: Vec<_> = others.map(|node| gate.position(node.enrolment.id())).collect();
     positions.sort_unstable();
     let share = (nodes.len() * usize::from(gate.percent())).div_ceil(100);
     let missing = share.saturating_sub(nodes.len() - positions.len());
@@ -309,8 +311,8 @@ pub async fn announce_publisher(broker: &Broker) {
 }
 
 fn reopen(gate: Gate, nodes: &[NodeView]) -> Gate {
-    let (opened, RolloutSettings { soak, timeout, .. }) =
-        (unix_time().max(gate.opened.saturating_add(1)), &gate.settings);
+    let opened = unix_time().max(gate.opened.saturating_add(1));
+    let RolloutSettings { soak, timeout, .. } = &gate.settings;
     let expires = opened.saturating_add_unsigned(GATE_VALIDITY + soak + timeout);
     Gate {
         spread: (reached(&gate, nodes) / STARTS_PER_SECOND).min(300) as u64,
@@ -363,7 +365,8 @@ impl Rollout<'_> {
     /// Writes the last gate of the rollout. `None` completes it.
     pub async fn finish(&mut self, halted: Option<String>) -> Result<()> {
         self.gate.timed_out = WaveProgress::of(&self.gate, &self.view).timed_out;
-        (self.gate.is_complete, self.gate.halted) = (halted.is_none(), halted);
+        self.gate.is_complete = halted.is_none();
+        self.gate.halted = halted;
         self.write_gate().await
     }
 
@@ -417,7 +420,8 @@ impl Rollout<'_> {
         soak: Option<u64>,
         observe: &mut impl FnMut(RolloutEvent<'_>),
     ) -> Result<RolloutEnd> {
-        let (mut complete_since, mut shown) = (None, None);
+        let mut complete_since = None;
+        let mut shown = None;
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             self.view.refresh(self.broker).await?;
@@ -495,7 +499,7 @@ mod tests {
                 answered_gate: Some(if letter == 'o' { NOW - 1 } else { NOW }),
                 is_affected: letter != 'u',
                 pause: (letter == 'p').then(|| Pause { reason: String::new(), until: i64::MAX }),
-                failures: Vec::from_iter((letter == 'f').then(|| "broken".to_owned())),
+                failures: (letter == 'f').then(|| "broken".to_owned()).into_iter().collect(),
                 ..NodeState::default()
             };
             let report = NodeReport {
@@ -507,7 +511,8 @@ mod tests {
             let enrolment = serde_json::json!({ "name": "a", "keys": keys, "token": "" });
             let mut node = NodeView::new(serde_json::from_value(enrolment).unwrap());
             node.status = if letter == 'd' { NodeStatus::Silent } else { report.state.status() };
-            (node.causes, node.report) = (report.state.failures.clone(), Some(report));
+            node.causes = report.state.failures.clone();
+            node.report = Some(report);
             node
         };
         letters.chars().map(node).collect()
@@ -531,7 +536,8 @@ mod tests {
 
     #[test]
     fn only_reached_nodes_and_accepted_failures_count() {
-        let (mut gate, nodes) = (gate(&[100]), nodes("gf"));
+        let mut gate = gate(&[100]);
+        let nodes = nodes("gf");
         let [good, failed] = [0, 1].map(|index: usize| gate.position(nodes[index].enrolment.id()));
         let halts =
             |gate: &Gate| WaveProgress::at(gate, &nodes, 3_600, NOW).halt_reason(gate).is_some();
@@ -544,7 +550,8 @@ mod tests {
 
     #[test]
     fn waves_have_their_share() {
-        let (mut gate, nodes) = (gate(&[0, 1, 10, 50, 100]), nodes(&"w".repeat(300)));
+        let mut gate = gate(&[0, 1, 10, 50, 100]);
+        let nodes = nodes(&"w".repeat(300));
         gate.canaries.insert(gate.position(nodes[7].enrolment.id()));
         assert_eq!(wave_sizes(&gate, &nodes), [1, 3, 30, 150, 300]);
     }

@@ -107,7 +107,8 @@ impl Broker {
         let sealed = update
             .value
             .map(|value| seal(value).ok_or_else(|| refused("its key for age is invalid")));
-        let (sealed, id) = (sealed.transpose()?, node.id().as_str());
+        let sealed = sealed.transpose()?;
+        let id = node.id().as_str();
         for _ in 0..MAX_WRITES {
             let entry = self.get(&SECRETS.get_subject(id)).await?;
             let mut secrets: SignedSecrets =
@@ -155,8 +156,8 @@ impl Broker {
         nodes: &mut [Enrolment],
         keys: &KeyList,
     ) -> Result<()> {
-        let ids = Vec::from_iter(nodes.iter().map(|node| node.id().clone()));
-        let requests = Vec::from_iter(ids.iter().map(|id| self.stored_secrets(id)));
+        let ids: Vec<_> = nodes.iter().map(|node| node.id().clone()).collect();
+        let requests: Vec<_> = ids.iter().map(|id| self.stored_secrets(id)).collect();
         let mut answers = stream::iter(requests).buffered(PARALLEL_REQUESTS);
         for node in nodes {
             for signed in answers.try_next().await?.unwrap_or_default().into_values() {
@@ -291,7 +292,8 @@ impl Member {
         } else if numbers.any(|(_, number)| *number >= secret.number) {
             return Err("is older than the one that this node has accepted".to_owned());
         }
-        let (value, path) = (self.unseal(&secret)?, directory.join(name.as_str()));
+        let value = self.unseal(&secret)?;
+        let path = directory.join(name.as_str());
         let existing = files::read(&path).map_err(|error| unusable(&error))?;
         let is_own = accepted.secrets.get(name).is_some_and(|text| has_value(text));
         if !is_own && existing.is_some() && existing != value {
@@ -347,7 +349,7 @@ mod tests {
     use super::*;
 
     fn refusal(numbers: impl Iterator<Item = usize>) -> Option<String> {
-        let names = Vec::from_iter(numbers.map(|number| format!("key{number}").parse().unwrap()));
+        let names: Vec<_> = numbers.map(|number| format!("key{number}").parse().unwrap()).collect();
         unreportable(&names[0], &names.iter().collect())
     }
 

@@ -76,7 +76,7 @@ impl ServerAddress {
             format!("\"nats://{}:{}\"", server.host, server.port + CLUSTER_PORT_OFFSET)
         };
         let routes =
-            Vec::from_iter(all.iter().filter(|server| *server != self).map(route)).join(", ");
+            all.iter().filter(|server| *server != self).map(route).collect::<Vec<_>>().join(", ");
         let cluster = (all.len() > 1).then(|| {
             format!(
                 "cluster {{\n  name: runtime\n  listen: {}\n  routes: [{routes}]\n  no_advertise: true\n  \
@@ -114,8 +114,8 @@ impl CertificateAuthority {
 
     /// Returns a certificate and its key, as PEM. It does not expire, so that no node loses its fleet.
     pub(crate) fn issue(&self, server: &ServerAddress) -> Result<(String, String), rcgen::Error> {
-        let (mut parameters, key) =
-            (CertificateParams::new([server.bare_host().to_owned()])?, KeyPair::generate()?);
+        let mut parameters = CertificateParams::new([server.bare_host().to_owned()])?;
+        let key = KeyPair::generate()?;
         parameters.distinguished_name.push(DnType::CommonName, server.name());
         Ok((parameters.signed_by(&key, &self.0)?.pem(), key.serialize_pem()))
     }

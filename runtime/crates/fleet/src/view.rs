@@ -211,27 +211,28 @@ impl NodeView {
         ];
         let differences =
             differences.into_iter().filter(|(holds, _)| *holds).map(|(_, cause)| cause.to_owned());
-        let causes = Vec::from_iter(
-            state
-                .warnings
-                .iter()
-                .cloned()
-                .chain(differences)
-                .chain(state.missed_secrets(&self.enrolment))
-                .chain(self.enrolment.secrets_of_lost_labels()),
-        );
+        let causes: Vec<_> = state
+            .warnings
+            .iter()
+            .cloned()
+            .chain(differences)
+            .chain(state.missed_secrets(&self.enrolment))
+            .chain(self.enrolment.secrets_of_lost_labels())
+            .collect();
         (if causes.is_empty() { NodeStatus::Ok } else { NodeStatus::Warning }, causes)
     }
 
     fn set_status(&mut self, (status, causes): (NodeStatus, Vec<String>)) {
-        let mut causes = Vec::from_iter(
-            causes.iter().map(|cause| host_access::text::replace_word(cause, self.name(), "NODE")),
-        );
+        let mut causes: Vec<_> = causes
+            .iter()
+            .map(|cause| host_access::text::replace_word(cause, self.name(), "NODE"))
+            .collect();
         causes.dedup();
         if (status, &causes) == (self.status, &self.causes) && !self.search_text.is_empty() {
             return;
         }
-        (self.status, self.causes) = (status, causes);
+        self.status = status;
+        self.causes = causes;
         let state = self.report.as_ref().map(|report| &report.state);
         let release = state
             .and_then(|state| state.release)
@@ -284,7 +285,8 @@ impl FleetView {
             self.read_registry().await?;
         }
         self.is_publishing = was_publishing || is_publishing().await;
-        let (modified, last) = (self.fleet.nodes_modified(), broker.last_report_revision().await?);
+        let modified = self.fleet.nodes_modified();
+        let last = broker.last_report_revision().await?;
         let is_current = self
             .loaded
             .is_some_and(|(time, known)| time.elapsed() < RELOAD_INTERVAL && known == modified);
@@ -359,7 +361,8 @@ impl FleetView {
         let newest = tokio::task::spawn_blocking(move || registry.newest_assignment())
             .await
             .expect("the read does not panic");
-        (self.registry_read, self.registry_problem) = (Some(Instant::now()), None);
+        self.registry_read = Some(Instant::now());
+        self.registry_problem = None;
         match newest {
             Err(error) => {
                 self.registry_problem = Some(format!(
@@ -496,7 +499,7 @@ impl FleetView {
             ..NodeView::new(enrolment)
         };
         self.nodes = enrolments.into_iter().map(node).collect();
-        let ids = Vec::from_iter(self.nodes.iter().map(|node| node.enrolment.id().clone()));
+        let ids: Vec<_> = self.nodes.iter().map(|node| node.enrolment.id().clone()).collect();
         self.indices =
             ids.iter().enumerate().map(|(index, id)| (id.as_str().to_owned(), index)).collect();
         self.add_all(ids.iter().map(|id| broker.last(LAST_REPORTS, id.as_str()))).await
@@ -567,11 +570,14 @@ impl FleetView {
             .iter()
             .filter_map(NodeView::release)
             .for_each(|release| *counts.entry(release.number).or_default() += 1);
-        let mut counts = Vec::from_iter(counts);
+        let mut counts: Vec<_> = counts.into_iter().collect();
         counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
         counts.truncate(MAX_RELEASES);
         counts.sort_by_key(|(number, _)| std::cmp::Reverse(*number));
-        Vec::from_iter(counts.iter().map(|(number, count)| format!("release {number} on {count}")))
+        counts
+            .iter()
+            .map(|(number, count)| format!("release {number} on {count}"))
+            .collect::<Vec<_>>()
             .join(", ")
     }
 
@@ -583,12 +589,10 @@ impl FleetView {
                 nodes.entry((node.status, cause.as_str())).or_default().push(node.name())
             });
         }
-        let mut causes =
-            Vec::from_iter(nodes.into_iter().map(|((status, message), nodes)| Cause {
-                status,
-                message,
-                nodes,
-            }));
+        let mut causes: Vec<_> = nodes
+            .into_iter()
+            .map(|((status, message), nodes)| Cause { status, message, nodes })
+            .collect();
         causes.sort_by_key(|cause| (cause.status, std::cmp::Reverse(cause.nodes.len())));
         causes
     }

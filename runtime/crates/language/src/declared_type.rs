@@ -140,7 +140,8 @@ impl TypeReader<'_> {
             self.blocks.error(&self.blocks.span(None), summary);
             return None;
         };
-        let ([name], header) = (self.blocks.labels(block)?, self.blocks.header(block));
+        let [name] = self.blocks.labels(block)?;
+        let header = self.blocks.header(block);
         if let Err(error) = name.as_str().parse::<TypeName>() {
             self.blocks.error(&header, error.to_string());
         }
@@ -286,8 +287,9 @@ impl TypeReader<'_> {
             ExpressionKind::Get { name, .. } if self.is_secret(expression) => Some(name.clone()),
             _ => None,
         };
-        let (mut open, mut used, mut tested) =
-            (Vec::from_iter(&self.expressions[start..]), Vec::new(), Vec::new());
+        let mut open: Vec<_> = self.expressions[start..].iter().collect();
+        let mut used = Vec::new();
+        let mut tested = Vec::new();
         while let Some(expression) = open.pop() {
             if let ExpressionKind::Binary { left, .. } = &expression.kind {
                 tested.extend(member(left));

@@ -236,7 +236,8 @@ impl fmt::Display for Diagnostics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let same_span =
             |left: &Diagnostic, right: &Diagnostic| left.span.is_some() && left.span == right.span;
-        let (mut printed, mut counted) = (0, 0);
+        let mut printed = 0;
+        let mut counted = 0;
         for group in self.list.chunk_by(same_span) {
             if printed == MAX_MESSAGES {
                 break;

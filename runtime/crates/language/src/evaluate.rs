@@ -469,7 +469,8 @@ impl Evaluator<'_> {
         key: &Expression,
         span: &SourceSpan,
     ) -> EvaluationResult {
-        let (of, at) = (self.value(written)?, self.value(key)?);
+        let of = self.value(written)?;
+        let at = self.value(key)?;
         let mut marks = of.own_marks().clone();
         marks.join(&at.marks());
         if of.own_marks().taint() == Taint::None {

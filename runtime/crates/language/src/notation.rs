@@ -42,7 +42,8 @@ impl Value {
     pub fn ordered_object(
         members: impl IntoIterator<Item = (String, Value)>,
     ) -> Result<Self, ValueError> {
-        let (mut sorted, mut order) = (BTreeMap::new(), Vec::new());
+        let mut sorted = BTreeMap::new();
+        let mut order = Vec::new();
         for (key, value) in members {
             order.extend(sorted.insert(key.clone(), value).is_none().then_some(key));
         }

@@ -44,7 +44,8 @@ pub fn pieces(source: &Arc<SourceText>) -> Vec<SourceText> {
     const BLOCK_END: &str = "\n}\n";
     let text = source.text();
     let is_allowed = || check_size(source).and(check_members(source, ContainerKind::Body)).is_ok();
-    let (mut pieces, mut start) = (Vec::new(), 0);
+    let mut pieces = Vec::new();
+    let mut start = 0;
     if text.len() < 4 * PIECE_BYTES || !is_allowed() {
         return pieces;
     }
@@ -66,9 +67,10 @@ pub fn body(source: &SourceText) -> Result<Body, Box<Diagnostic>> {
     check_size(source)?;
     check_members(source, ContainerKind::Body)?;
     let parsed = parse_body(source.text()).or_else(|error| {
-        match error.message().contains("nesting depth") {
-            true => Err(error),
-            false => parse_body(&with_one_line_loops(source.text())).map_err(|_| error),
+        if error.message().contains("nesting depth") {
+            Err(error)
+        } else {
+            parse_body(&with_one_line_loops(source.text())).map_err(|_| error)
         }
     });
     parsed.map_err(|error| Box::new(syntax_error(source, &error)))
@@ -80,7 +82,8 @@ fn with_one_line_loops(text: &str) -> String {
     let tokens = tokens(text);
     let is_blank =
         |token: &Token<'_>| matches!(token.kind, TokenKind::NewLine | TokenKind::LineComment);
-    let (mut joined, mut open) = (text.to_owned(), Vec::new());
+    let mut joined = text.to_owned();
+    let mut open = Vec::new();
     for (index, token) in tokens.iter().enumerate() {
         if token.opens() {
             let mut next = tokens[index + 1..].iter().filter(|token| !is_blank(token));

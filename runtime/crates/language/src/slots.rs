@@ -181,7 +181,8 @@ pub fn extract(
     path: &SlotPath,
     secrets: &mut Secrets,
 ) -> Result<Expression, NameError> {
-    let (mut number, mut failed) = (0, None);
+    let mut number = 0;
+    let mut failed = None;
     let extracted = expression.map_leaves(&mut |leaf| match leaf {
         ExpressionKind::Hidden(value) => match path.part(number).slot() {
             Ok(slot) => {

@@ -298,8 +298,8 @@ fn close(directive: OpenDirective, inner: Vec<Expression>) -> Expression {
                 Some(then) => (then, inner),
                 None => (inner, Vec::new()),
             };
-            let (then, otherwise) =
-                (Box::new(join_parts(then, &span)), Box::new(join_parts(otherwise, &span)));
+            let then = Box::new(join_parts(then, &span));
+            let otherwise = Box::new(join_parts(otherwise, &span));
             Expression {
                 kind: ExpressionKind::If { condition: Box::new(condition), then, otherwise },
                 span,

@@ -551,10 +551,8 @@ mod tests {
         let value =
             Value::from_json(&json!({"hush": ["hush", 4711]})).unwrap().marked(&Marks::sensitive());
         let span = SourceSpan { file: "a".into(), line: 1, column: 1, length: 1 };
-        let (left_over, all) = (
-            value.to_expression(&span),
-            [value.clone(), Value::list(vec![value.clone()]).unwrap()],
-        );
+        let left_over = value.to_expression(&span);
+        let all = [value.clone(), Value::list(vec![value.clone()]).unwrap()];
         let deferred = Value::deferred(left_over.clone(), Marks::default()).unwrap();
         let debug = format!("{value:?} {all:?} {left_over:?} {deferred:?} {:?}", value.data());
         assert!(!debug.contains("hush") && !debug.contains("4711"), "{debug}");

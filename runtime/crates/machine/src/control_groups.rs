@@ -114,7 +114,8 @@ impl ControlGroups {
     }
 
     fn limit(&mut self, memory_bytes: u64, processes: u64) -> Result<(), MachineError> {
-        let (memory, pids) = (self.with_controller("memory")?, self.with_controller("pids")?);
+        let memory = self.with_controller("memory")?;
+        let pids = self.with_controller("pids")?;
         let limit = || {
             // A kernel that does not count swap lacks the second file of each pair.
             if memory.join("memory.max").exists() {
@@ -131,7 +132,8 @@ impl ControlGroups {
             set(&pids, "pids.max", processes.min(all_ids.unwrap_or(u64::MAX) / 8))
         };
         limit().step("set the limits")?;
-        (self.paths.memory, self.paths.pids) = (Some(memory), Some(pids));
+        self.paths.memory = Some(memory);
+        self.paths.pids = Some(pids);
         Ok(())
     }
 

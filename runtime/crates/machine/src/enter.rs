@@ -106,7 +106,8 @@ fn prepare_confinement(has_terminal: bool) -> Result<(), MachineError> {
                 return Err(MachineError::new("a confined machine gets only pipes"));
             }
             // Only its owner can open a pipe again, as `/dev/stdout`.
-            let (user, group) = (Uid::from_raw(FIRST_ID), Gid::from_raw(FIRST_ID));
+            let user = Uid::from_raw(FIRST_ID);
+            let group = Gid::from_raw(FIRST_ID);
             fchown(stream, Some(user), Some(group)).step("hand over a pipe")?;
         }
     }

@@ -102,9 +102,12 @@ impl Layers {
             .step("mount the storage")?;
         for (number, Source { entry, trees }) in sources.into_iter().enumerate() {
             let is_copy = matches!(spec.root, MachineRoot::Copy(_));
-            let mounted = trees.and_then(|trees| match is_copy {
-                true => layers.copy(&trees),
-                false => layers.add(number, &entry, &trees, users.is_some()),
+            let mounted = trees.and_then(|trees| {
+                if is_copy {
+                    layers.copy(&trees)
+                } else {
+                    layers.add(number, &entry, &trees, users.is_some())
+                }
             });
             match mounted {
                 Err(error) if number == 0 => {
@@ -197,11 +200,10 @@ impl Layers {
         if entry.options.split(',').any(|option| option == "ro") {
             flags |= MountFlags::RDONLY;
         }
-        let merged = match is_confined {
-            true => {
-                overlay(number, trees, flags | MountFlags::NODEV, ",redirect_dir=on,xino=auto")?
-            }
-            false => overlay(number, trees, flags, "")?,
+        let merged = if is_confined {
+            overlay(number, trees, flags | MountFlags::NODEV, ",redirect_dir=on,xino=auto")?
+        } else {
+            overlay(number, trees, flags, "")?
         };
         self.overlays.push((entry.point.as_os_str().as_encoded_bytes().to_vec(), number));
         self.parts.push((merged, entry.point.clone()));

@@ -148,7 +148,8 @@ impl Machine {
     }
 
     fn entering(&self, command: &[impl AsRef<OsStr>], entry: Entry) -> Command {
-        let (init, groups) = (self.pid(), self.boot.groups.clone());
+        let init = self.pid();
+        let groups = self.boot.groups.clone();
         let target = Target { init, groups, is_confined: self.isolation.is_confined(), entry };
         let mut entering = helper(ENTER_ARGUMENT);
         entering.arg(serde_json::to_string(&target).expect("it is plain data")).args(command);

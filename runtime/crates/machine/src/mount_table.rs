@@ -40,7 +40,7 @@ impl Default for MountEntry {
 pub fn topmost(mountinfo: &[u8]) -> Vec<MountEntry> {
     let mut points = BTreeSet::new();
     let entries = mountinfo.split(|byte| *byte == b'\n').rev().filter_map(parse);
-    let mut entries = Vec::from_iter(entries.filter(|entry| points.insert(entry.point.clone())));
+    let mut entries: Vec<_> = entries.filter(|entry| points.insert(entry.point.clone())).collect();
     entries.reverse();
     entries.sort_by_key(|entry| entry.point.components().count());
     entries
@@ -49,7 +49,7 @@ pub fn topmost(mountinfo: &[u8]) -> Vec<MountEntry> {
 /// Returns `paths` of the node at `root`, with the paths at which other mounts show the same objects. The paths
 /// must have no symbolic links.
 pub fn with_aliases(paths: &[PathBuf], root: &Path, mountinfo: &[u8]) -> BTreeSet<PathBuf> {
-    let mounts = Vec::from_iter(mountinfo.split(|byte| *byte == b'\n').filter_map(parse));
+    let mounts: Vec<_> = mountinfo.split(|byte| *byte == b'\n').filter_map(parse).collect();
     let under_root = |path: &PathBuf| root.join(path.strip_prefix("/").unwrap_or(path));
     let aliases = paths.iter().flat_map(|path| aliases(&under_root(path), &mounts));
     let aliases =
@@ -60,15 +60,17 @@ pub fn with_aliases(paths: &[PathBuf], root: &Path, mountinfo: &[u8]) -> BTreeSe
 fn parse(line: &[u8]) -> Option<MountEntry> {
     let mut fields = line.split(|byte| *byte == b' ').skip(2);
     let path = |field| PathBuf::from(OsString::from_vec(unescape(field)));
-    let (device, source, point) =
-        (fields.next()?.to_vec(), path(fields.next()?), path(fields.next()?));
+    let device = fields.next()?.to_vec();
+    let source = path(fields.next()?);
+    let point = path(fields.next()?);
     let names = String::from_utf8_lossy(fields.next()?);
     let flags = FLAGS.iter().filter(|(name, _)| names.split(',').any(|listed| listed == *name));
     let flags = flags.map(|(_, flag)| *flag).collect();
     let mut rest = fields
         .skip_while(|field| *field != b"-")
         .map(|field| String::from_utf8_lossy(field).into_owned());
-    let (kind, options) = (rest.nth(1).unwrap_or_default(), rest.nth(1).unwrap_or_default());
+    let kind = rest.nth(1).unwrap_or_default();
+    let options = rest.nth(1).unwrap_or_default();
     Some(MountEntry { device, source, point, flags, kind, options })
 }
 

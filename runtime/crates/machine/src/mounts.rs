@@ -96,7 +96,9 @@ pub fn overlay(
     [&upper, &work, &merged].into_iter().try_for_each(fs::create_dir)?;
     // The root of an overlay has the attributes of its upper layer.
     copy_attributes(&trees[0], &upper)?;
-    let (lower, upper, work) = (lower.join(":"), upper.display(), work.display());
+    let lower = lower.join(":");
+    let upper = upper.display();
+    let work = work.display();
     let options = format!("lowerdir={lower},upperdir={upper},workdir={work}{options}");
     mount("overlay", &merged, "overlay", flags, Some(CString::new(options)?.as_c_str()))?;
     Ok(merged)

@@ -67,7 +67,10 @@ const SYSTEM_WIDE: &[c_long] = &[
 pub fn restrict() -> Result<(), MachineError> {
     let value = |number: libc::c_int| u64::from(number.unsigned_abs());
     let none_of = |index: u8, allowed: &[libc::c_int]| {
-        Vec::from_iter(allowed.iter().map(|constant| (index, SeccompCmpOp::Ne, value(*constant))))
+        allowed
+            .iter()
+            .map(|constant| (index, SeccompCmpOp::Ne, value(*constant)))
+            .collect::<Vec<_>>()
     };
     let in_domain = |domain, more: Vec<_>| {
         rule_matching_all(&[vec![(0, SeccompCmpOp::Eq, value(domain))], more].concat())
@@ -100,7 +103,7 @@ pub fn restrict() -> Result<(), MachineError> {
     let sockets = BTreeMap::from(
         [libc::SYS_socket, libc::SYS_socketpair].map(|call| (call, sockets.clone())),
     );
-    let mut denied = BTreeMap::from_iter(SYSTEM_WIDE.iter().map(|call| (*call, vec![])));
+    let mut denied: BTreeMap<_, _> = SYSTEM_WIDE.iter().map(|call| (*call, vec![])).collect();
     // The kernel would load the module of a line discipline.
     denied
         .insert(libc::SYS_ioctl, rule_matching_all(&[(1, SeccompCmpOp::Eq, SET_LINE_DISCIPLINE)]));

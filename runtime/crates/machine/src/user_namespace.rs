@@ -62,7 +62,8 @@ pub fn create_unshifted() -> Result<OwnedFd, MachineError> {
         let known = fs::read_to_string(format!("/proc/self/{map}"))?;
         let same = known.lines().filter_map(|line| {
             let mut fields = line.split_whitespace();
-            let (inside, count) = (fields.next()?, fields.nth(1)?);
+            let inside = fields.next()?;
+            let count = fields.nth(1)?;
             Some(format!("{inside} {inside} {count}\n"))
         });
         Ok(same.collect())
@@ -80,7 +81,8 @@ fn create_with(
     let child = spawn(CloneFlags::empty(), || {
         drop(over_end.take());
         let become_owner = |id| {
-            let (user, group) = (Uid::from_raw(id), Gid::from_raw(id));
+            let user = Uid::from_raw(id);
+            let group = Gid::from_raw(id);
             set_capabilities_secure_bits(CapabilitiesSecureBits::NO_SETUID_FIXUP)
                 .and_then(|()| set_thread_res_gid(group, group, group))
                 .and_then(|()| set_thread_res_uid(user, user, user))

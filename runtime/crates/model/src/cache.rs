@@ -147,7 +147,8 @@ fn index(origin: CacheKey, stored: &[u8]) -> Option<HashMap<CacheKey, EarlierRes
     if CacheKey::of(&(origin, entries)).0 != *checksum {
         return None;
     }
-    let (mut index, mut start) = (HashMap::new(), 0);
+    let mut index = HashMap::new();
+    let mut start = 0;
     while start < entries.len() {
         let (key, rest) = entries[start..].split_first_chunk()?;
         let length = usize::try_from(u64::from_le_bytes(*rest.first_chunk()?)).ok()?;

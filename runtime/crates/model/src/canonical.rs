@@ -169,7 +169,8 @@ impl Formatter for SortingFormatter<'_> {
 
     fn end_object<W: ?Sized + Write>(&mut self, _: &mut W) -> io::Result<()> {
         let first = self.objects.pop().expect("an object has begun");
-        let (mut output, members) = (self.output.borrow_mut(), &mut self.members[first..]);
+        let mut output = self.output.borrow_mut();
+        let members = &mut self.members[first..];
         let start = members.first().map_or(0, |member| member.start);
         let name = |member: &MemberPosition| &output[member.start..member.name_end];
         members.sort_by(|left, right| compare_names(name(left), name(right)));

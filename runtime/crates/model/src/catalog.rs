@@ -666,8 +666,8 @@ impl Claim {
     /// leaves the rest of a directory to others.
     pub fn can_coexist_with(&self, other: &Claim) -> bool {
         let leaves = |outer: &Claim, inner: &Claim| {
-            let (is_inside, is_same) =
-                (is_beneath(&inner.key.0, &outer.key.0), inner.key == outer.key);
+            let is_inside = is_beneath(&inner.key.0, &outer.key.0);
+            let is_same = inner.key == outer.key;
             match outer.qualifier.as_str() {
                 REST_QUALIFIER => {
                     is_inside
@@ -920,8 +920,8 @@ mod tests {
 
     #[test]
     fn rest_of_tree_leaves_room_for_objects() {
-        let (rest, object) =
-            (claim("path", "/srv/**", REST_QUALIFIER), claim("path", "/srv/a", ""));
+        let rest = claim("path", "/srv/**", REST_QUALIFIER);
+        let object = claim("path", "/srv/a", "");
         assert!(
             rest.overlaps(&object)
                 && rest.can_coexist_with(&object)

@@ -99,9 +99,10 @@ mod tests {
                 options: json!({"token": value}),
             }),
         };
-        let (plain, sensitive) = (state(json!("b")), state(json!({"$secret": "s0"})));
+        let plain = state(json!("b"));
+        let sensitive = state(json!({"$secret": "s0"}));
         assert_eq!(
-            Vec::from_iter(sensitive.newly_sensitive(&plain).map(|(name, _)| name)),
+            sensitive.newly_sensitive(&plain).map(|(name, _)| name).collect::<Vec<_>>(),
             ["password", "token"]
         );
         assert_eq!(plain.newly_sensitive(&sensitive).next(), None);

@@ -183,7 +183,9 @@ impl Checksum {
         open: impl FnOnce() -> std::io::Result<R>,
     ) -> std::io::Result<Self> {
         let Self::Sha512(_) = self else { return Ok(Self::Sha256(digest)) };
-        let (mut content, mut hasher, mut block) = (open()?, sha2::Sha512::new(), vec![0; 1 << 16]);
+        let mut content = open()?;
+        let mut hasher = sha2::Sha512::new();
+        let mut block = vec![0; 1 << 16];
         loop {
             match content.read(&mut block)? {
                 0 => return Ok(Self::Sha512(hasher.finalize().into())),

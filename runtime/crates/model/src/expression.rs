@@ -262,10 +262,8 @@ impl Expression {
                 left,
                 right,
             } => {
-                let (deciding, operands) = (
-                    Some(*operator == Operator::Or),
-                    [left.known_boolean(), right.known_boolean()],
-                );
+                let deciding = Some(*operator == Operator::Or);
+                let operands = [left.known_boolean(), right.known_boolean()];
                 if operands.contains(&deciding) { deciding } else { operands[0].and(operands[1]) }
             }
             _ => None,

@@ -112,7 +112,8 @@ name_type! {
 /// Splits `web["a"]/tls/key`, the name of a resource in two roles, into the roles `web["a"]` and
 /// `tls`, and its own name `key`.
 fn split_roles(text: &str) -> (Vec<&str>, &str) {
-    let (mut roles, mut rest) = (Vec::new(), text);
+    let mut roles = Vec::new();
+    let mut rest = text;
     if text.contains('/') {
         while let Some((role, after)) = rest.split_at_checked(role_length(rest))
             && !role.is_empty()
@@ -323,7 +324,8 @@ impl FromStr for ResourceId {
     type Err = NameError;
 
     fn from_str(text: &str) -> Result<Self, NameError> {
-        let (mut roles, mut rest) = (String::new(), text);
+        let mut roles = String::new();
+        let mut rest = text;
         while let Some(after) = rest.strip_prefix("role.")
             && let (role, after) = after.split_at(role_length(after))
             && let Some(after) = after.strip_prefix('.')
@@ -381,7 +383,8 @@ mod tests {
             let slot: SecretSlot = format!("{}/content", id.slot_path()).parse().unwrap();
             assert_eq!(slot.resource(), Some(id));
         }
-        let (vhost, role) = (parse("file.vhost"), ResourceId::of_role("web").unwrap());
+        let vhost = parse("file.vhost");
+        let role = ResourceId::of_role("web").unwrap();
         let instance = role.instance("a").unwrap();
         assert_eq!(vhost.within(&instance).unwrap(), parse(r#"role.web["a"].file.vhost"#));
         assert!(

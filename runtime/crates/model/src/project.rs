@@ -95,7 +95,8 @@ mod tests {
         let shop = Some(ProjectId::Origin(OriginDigest::of(b"shop")));
         let blog = Some(ProjectId::Origin(OriginDigest::of(b"blog")));
         let run = |id| RunProject { id, takes_over: false, is_hotfix: false };
-        let (named, several) = (Some(Named), Some(Several));
+        let named = Some(Named);
+        let several = Some(Several);
 
         // The run, the object, whether the run may delete it, and its project after an equal and an edited declaration.
         for (run, recorded, may_delete, if_equal, if_edited) in [

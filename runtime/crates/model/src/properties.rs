@@ -60,9 +60,9 @@ impl Properties {
     /// node knows.
     fn new(description: &Description, value_of: impl Fn(&str) -> Option<Option<Json>>) -> Self {
         let values = description.attributes.iter();
-        let mut values = Vec::from_iter(
-            values.filter_map(|attribute| Some((attribute.role?, value_of(&attribute.name)?))),
-        );
+        let mut values: Vec<_> = values
+            .filter_map(|attribute| Some((attribute.role?, value_of(&attribute.name)?)))
+            .collect();
         values.retain(|(_, value)| !matches!(value, Some(Json::Null | Json::Bool(false))));
         let files = values.iter().find_map(|value| match value {
             (Role::Entries, Some(Json::Object(files))) => Some(files.keys().cloned().collect()),

@@ -82,8 +82,8 @@ impl Report {
 
     /// Puts the resources in the order of the catalog. Records come in the order in which they have ended.
     pub fn sort_like(&mut self, catalog: &super::catalog::Catalog) {
-        let positions =
-            BTreeMap::from_iter(catalog.resources.iter().map(|resource| &resource.id).zip(0..));
+        let positions: BTreeMap<_, _> =
+            catalog.resources.iter().map(|resource| &resource.id).zip(0..).collect();
         self.resources.sort_by_cached_key(|resource| {
             (positions.get(&resource.id).copied().unwrap_or(usize::MAX), resource.id.clone())
         });

@@ -43,8 +43,8 @@ fn reachable<'c>(
 ) -> BTreeSet<&'c ResourceId> {
     let mut targets = BTreeMap::<_, Vec<_>>::new();
     edges.for_each(|(from, to)| targets.entry(from).or_default().push(to));
-    let (mut reached, mut pending) =
-        (BTreeSet::new(), Vec::from_iter(start.map(|resource| &resource.id)));
+    let mut reached = BTreeSet::new();
+    let mut pending: Vec<_> = start.map(|resource| &resource.id).collect();
     while let Some(id) = pending.pop() {
         reached.insert(id);
         pending.extend(targets.remove(id).into_iter().flatten());
@@ -78,7 +78,8 @@ impl Selection {
         if self.is_everything() {
             return BTreeMap::new();
         }
-        let (resources, edges) = (catalog.resources.iter(), catalog.edges.iter());
+        let resources = catalog.resources.iter();
+        let edges = catalog.edges.iter();
         let is_named = |resource: &&Resource| {
             self.only.is_empty()
                 || self.only.iter().any(|selector| names_resource(selector, resource))

@@ -191,11 +191,12 @@ fn write_provider(text: &mut String, provider: &ProviderDescription) {
 }
 
 fn write_permissions<'a>(text: &mut String, capabilities: impl Iterator<Item = &'a Capability>) {
-    let capabilities = Vec::from_iter(capabilities.cloned());
+    let capabilities: Vec<_> = capabilities.cloned().collect();
     let reach = runtime_policy::Reach::of_builtin(&capabilities);
     let mut rows: Vec<String> = Vec::new();
     for capability in capabilities {
-        let (interface, action) = (cell(&capability.interface), cell(&capability.action));
+        let interface = cell(&capability.interface);
+        let action = cell(&capability.action);
         let row = format!(
             "| `{interface}.{action}` | `{}` | {} |\n",
             cell(&capability.scope),

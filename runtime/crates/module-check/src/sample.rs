@@ -187,7 +187,8 @@ mod tests {
     #[test]
     fn sample_becomes_canonical() {
         let mut key = attribute("key");
-        (key.sensitive, key.nullable) = (true, true);
+        key.sensitive = true;
+        key.nullable = true;
         let path = Attribute { aliases: vec!["name".into()], required: true, ..attribute("path") };
         let description = description(vec![path, key]);
         let canonical =

@@ -71,7 +71,8 @@ impl Transcript {
     pub(super) fn differences(&self, other: &Self) -> Vec<(String, String)> {
         let failed = !self.failed.is_empty() || !other.failed.is_empty();
         let differs = |function: &String, key: &String| {
-            let (one, other) = (self.answer(function, key), other.answer(function, key));
+            let one = self.answer(function, key);
+            let other = other.answer(function, key);
             one != other && !(failed && (one.is_none() || other.is_none()))
         };
         let keys = |transcript: &Self| -> BTreeSet<(String, String)> {

@@ -33,7 +33,8 @@ impl RunClaims {
         node: &Node,
         mut stored: HashMap<String, StoredDeclaration>,
     ) -> Self {
-        let (mut all, mut directories) = (Self::default(), RealDirectories::default());
+        let mut all = Self::default();
+        let mut directories = RealDirectories::default();
         for (planned, resource) in plan.resources.iter().zip(&admitted.catalog.resources) {
             let mut claims = match planned {
                 NodeResource::Resolved(resolved) => resolved.claims().cloned().collect(),

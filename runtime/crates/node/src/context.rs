@@ -79,8 +79,8 @@ impl RunContext {
             request.cache.as_deref(),
             bundle,
         ];
-        let inputs =
-            Vec::from_iter(request.manifest.iter().flat_map(|manifest| manifest.private_files()));
+        let inputs: Vec<_> =
+            request.manifest.iter().flat_map(|manifest| manifest.private_files()).collect();
         let own = own
             .into_iter()
             .chain(inputs.iter().map(|path| Some(path.as_path()).filter(|path| is_file(path))))

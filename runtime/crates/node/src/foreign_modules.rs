@@ -68,7 +68,8 @@ impl ForeignModules {
             if let Some(module) = admitted.modules.get(&resource.type_name)
                 && !self.may_inherit(module, earlier)
             {
-                let (owner, was_builtin) = (owner.clone(), !module.grant.builtin);
+                let owner = owner.clone();
+                let was_builtin = !module.grant.builtin;
                 let origin =
                     if was_builtin { "the built-in type" } else { "a module that is not built in" };
                 let message = format!(

@@ -34,8 +34,8 @@ pub(crate) fn store(
         .resources
         .iter()
         .filter(|resource| !resource.health.is_empty() && applies(&resource.id));
-    let checks =
-        Vec::from_iter(checked.map(|resource| (resource.id.clone(), resource.health.clone())));
+    let checks: Vec<_> =
+        checked.map(|resource| (resource.id.clone(), resource.health.clone())).collect();
     if !request.walk.selection.is_everything()
         || all.get(&catalog.owner).map_or(checks.is_empty(), |stored| *stored == checks)
     {
@@ -98,7 +98,7 @@ pub(crate) fn failing(
     let mut all: ChecksByOwner = read_json(&request.state_dir.join(FILE_NAME)).unwrap_or_default();
     let left_out = request.walk.selection.left_out(catalog);
     let selected = catalog.resources.iter().filter(|resource| !left_out.contains_key(&resource.id));
-    let declared = Vec::from_iter(selected.flat_map(|resource| &resource.health));
+    let declared: Vec<_> = selected.flat_map(|resource| &resource.health).collect();
     // Many tries are for a service that starts. Here they would only delay its repair.
     let briefly = |check: &Health| Health { tries: check.tries.min(3), ..check.clone() };
     let mut failing = Vec::new();
@@ -130,7 +130,8 @@ pub(crate) fn explains_all_failures(
             && !old.is_empty()
             && others.into_iter().all(|check| passes(context, check))
     };
-    let (counts, results) = (report.summary(), catalog.resources.iter().zip(&report.resources));
+    let counts = report.summary();
+    let results = catalog.resources.iter().zip(&report.resources);
     counts.unresolved == 0
         && results.filter(|result| is_explained(*result)).count() == counts.failed
 }

@@ -29,7 +29,8 @@ pub(crate) fn migrate_all(
 /// not need the record, so it may stay in an unknown version.
 fn migrate(module: &Module, record: &mut ResourceRecord) -> Result<(), String> {
     let description = module.description();
-    let (from, to) = (record.schema_version, description.schema_version);
+    let from = record.schema_version;
+    let to = description.schema_version;
     if from == to {
         return Ok(());
     }

@@ -39,8 +39,8 @@ pub fn recover(request: &NodeRequest, accepted: &[ResourceId]) -> Result<Recover
     let mut session = Session::new(request, state)?;
     session.context.node.protect(&request.state_dir)?;
     crate::undo::complete_interrupted(&mut session)?;
-    let (mut store, context) =
-        (session.state.take_store().expect("the lock is exclusive"), &session.context);
+    let mut store = session.state.take_store().expect("the lock is exclusive");
+    let context = &session.context;
     let admitted = bundle.map(|bundle| context.admit(bundle)).transpose()?;
     let id = random_run_id();
     store.begin_run(&RunStart {
@@ -155,8 +155,8 @@ fn modules_for(
     let mut known = match admitted {
         Some(admitted) if has_type(admitted) => BuiltinModules::default(),
         _ => {
-            let types =
-                Vec::from_iter(open.iter().map(|intent| intent.resource.type_name.as_str()));
+            let types: Vec<_> =
+                open.iter().map(|intent| intent.resource.type_name.as_str()).collect();
             admission::builtin_modules(&types, &context.policy, &context.engine)?
         }
     };

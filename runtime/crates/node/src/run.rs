@@ -52,7 +52,8 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
 
 /// Runs `work` in a span, and logs its duration for `RUNTIME_LOG`.
 pub(crate) fn step<T>(name: &str, work: impl FnOnce() -> T) -> T {
-    let (_span, began) = (tracing::debug_span!("step", name).entered(), std::time::Instant::now());
+    let _span = tracing::debug_span!("step", name).entered();
+    let began = std::time::Instant::now();
     let result = work();
     tracing::debug!(elapsed = ?began.elapsed(), "the step `{name}` has ended");
     result

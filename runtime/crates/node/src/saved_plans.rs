@@ -57,12 +57,13 @@ pub(crate) fn write(
     // A new file takes the name, since another user may have put a link or a file of their own
     // there.
     let replace = || private_directory::replace(path, text.as_bytes(), 0o600, Durability::Cached);
-    let written = match path.parent() == Some(Path::new("/dev")) || path.starts_with("/dev/fd") {
-        true => OpenOptions::new()
+    let written = if path.parent() == Some(Path::new("/dev")) || path.starts_with("/dev/fd") {
+        OpenOptions::new()
             .write(true)
             .open(path)
-            .and_then(|mut device| device.write_all(text.as_bytes())),
-        false => replace(),
+            .and_then(|mut device| device.write_all(text.as_bytes()))
+    } else {
+        replace()
     };
     written.map_err(|source| {
         ErrorKind::Io

@@ -57,7 +57,8 @@ pub(crate) fn reload(node: &Node, reports: &mut [ResourceReport]) {
 /// Returns the resources that come right after one that may hold a secret. A daemon that cannot parse
 /// a file may log a piece of the secret, which no search for the whole value finds.
 pub(crate) fn followers_of_secrets(catalog: &Catalog) -> BTreeSet<String> {
-    let mut holders = BTreeSet::from_iter(catalog.secrets.iter().filter_map(SecretSlot::resource));
+    let mut holders: BTreeSet<_> =
+        catalog.secrets.iter().filter_map(SecretSlot::resource).collect();
     let sensitive = catalog.resources.iter().filter(|resource| match &resource.state {
         CatalogState::Compiled { semantics, .. } => semantics.sensitive,
         CatalogState::Deferred { .. } => true,
@@ -87,7 +88,7 @@ pub(crate) fn failure_notes(
         .filter(|(_, report)| report.outcome == Outcome::Failed);
     let effects = failed.flat_map(|(resource, _)| resource.all_effects());
     let units = effects.filter(|effect| effect.domain == Domain::Unit.as_str());
-    let named = BTreeSet::from_iter(units.map(|effect| effect.key.to_string()));
+    let named: BTreeSet<_> = units.map(|effect| effect.key.to_string()).collect();
     let failures =
         node.systemd().recent_failures(began.elapsed(), Instant::now() + SYSTEMD_TIMEOUT);
     let others = failures.into_iter().flatten().filter(|(unit, wholes)| {

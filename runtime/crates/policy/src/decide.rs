@@ -314,7 +314,8 @@ impl Policy {
 
     pub(super) fn grant(&self, module: &ModuleIdentity<'_>) -> Result<(Grant, String), Refusal> {
         self.check_denied(module)?;
-        let (rules, is_open) = (self.rules(module), self.is_open(module));
+        let rules = self.rules(module);
+        let is_open = self.is_open(module);
         let mut by = match module.builtin {
             Some(BuiltinVersion::Same) => "built in".to_owned(),
             Some(BuiltinVersion::Other(line)) => format!("`builtins`, line {line}"),
@@ -598,7 +599,8 @@ pub fn refuse_outside_grant(
     let missing: BTreeSet<RequiredAccess> =
         required.iter().filter(|access| !is_granted(grant, access)).cloned().collect();
     let mut certain = missing.iter().filter(|access| access.is_certain());
-    let (first, more) = (certain.next()?, certain.count());
+    let first = certain.next()?;
+    let more = certain.count();
     if let Some(refusal) = refuse_write_and_run(name, grant, &missing) {
         return Some(refusal);
     }

@@ -153,15 +153,16 @@ fn first_conflict<'p>(
 /// as a match.
 fn may_overlap(write: &PathPattern, program: &NamePattern, deny: &[&PathPattern]) -> bool {
     let is_denied = |path: &str| deny.iter().any(|pattern| pattern.matches(path.as_bytes()));
-    let (paths, programs) = (write.as_str(), program.as_str());
+    let paths = write.as_str();
+    let programs = program.as_str();
     if !programs.contains('*') {
         return write.matches(programs.as_bytes()) && !is_denied(programs);
     }
     if !paths.contains('*') {
         return program.matches(paths) && !is_denied(paths);
     }
-    let ((start, end), (other_start, other_end)) =
-        (literal_prefix_and_suffix(paths), literal_prefix_and_suffix(programs));
+    let (start, end) = literal_prefix_and_suffix(paths);
+    let (other_start, other_end) = literal_prefix_and_suffix(programs);
     let starts_meet = start.starts_with(other_start) || other_start.starts_with(start);
     starts_meet && (end.ends_with(other_end) || other_end.ends_with(end))
 }

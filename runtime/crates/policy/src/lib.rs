@@ -138,13 +138,13 @@ impl Policy {
     /// Lets the rules of the module `name` apply to this component, in place of the one that they name.
     #[must_use]
     pub fn with_rebuilt_module(mut self, name: &TypeName, digest: ComponentDigest) -> Self {
-        let is_foreign = Vec::from_iter(
-            self.modules.iter().map(|rule| rule.name == *name && self.is_foreign(rule)),
-        );
+        let is_foreign: Vec<_> =
+            self.modules.iter().map(|rule| rule.name == *name && self.is_foreign(rule)).collect();
         for (rule, _) in
             self.modules.iter_mut().zip(is_foreign).filter(|(_, is_foreign)| *is_foreign)
         {
-            (rule.digest, rule.signer) = (Some(digest), None);
+            rule.digest = Some(digest);
+            rule.signer = None;
         }
         self
     }

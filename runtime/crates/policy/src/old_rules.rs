@@ -82,7 +82,8 @@ pub(super) fn extend(name: &TypeName, rules: &[&ModuleRule], grant: &mut Grant) 
     {
         queries.extend(host_access::ArgumentsPattern::parse(["/bin/cat", "/*"]));
     }
-    let names = Vec::from_iter(user_units(name, grant).iter().flat_map(|pattern| pattern.parse()));
+    let names: Vec<_> =
+        user_units(name, grant).iter().flat_map(|pattern| pattern.parse()).collect();
     if !names.is_empty() {
         grant.objects.rules.push(ObjectRule {
             domain: Domain::UserUnit,

@@ -346,9 +346,12 @@ impl PolicyParser<'_> {
     fn secret(&mut self, block: &Block) -> Option<SecretRule> {
         let [label] = self.reader.labels(block)?;
         let name = self.parse_or_report(label.as_str(), label.span());
-        let (mut owners, mut modules, mut bundles) =
-            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-        let (mut paths, mut mode, mut accounts) = (None::<Vec<PathPattern>>, None, BTreeSet::new());
+        let mut owners = BTreeSet::new();
+        let mut modules = BTreeSet::new();
+        let mut bundles = BTreeSet::new();
+        let mut paths = None::<Vec<PathPattern>>;
+        let mut mode = None;
+        let mut accounts = BTreeSet::new();
         let mut forms = None;
         for attribute in self
             .attributes(block, &["owners", "modules", "bundles", "paths", "mode", "accounts", "as"])

@@ -130,7 +130,8 @@ impl Reach {
     }
 
     fn with_cause(grant: &Grant, cause: Option<String>) -> Self {
-        let (files, objects) = (&grant.files, &grant.objects);
+        let files = &grant.files;
+        let objects = &grant.objects;
         let mut users = unconfined_users(grant);
         let runs_as_anybody = users.contains("*")
             || objects
@@ -244,7 +245,8 @@ fn unconfined_users(grant: &Grant) -> BTreeSet<String> {
 
 /// Says which right makes the module as powerful as root. Programs are left to [`unconfined_users`].
 fn way_to_root(grant: &Grant) -> Option<String> {
-    let (files, objects) = (&grant.files, &grant.objects);
+    let files = &grant.files;
+    let objects = &grant.objects;
     // No list has all files that run code, so only directories for data count as harmless.
     let code = files
         .write

@@ -1,7 +1,5 @@
 //! Writes the policy rules that grant what a module requests in its description.
 
-use std::collections::BTreeSet;
-
 use host_access::{CONNECT, Grant, HostInterface};
 use runtime_language::literal::quoted;
 use runtime_model::description::{Capability, ProgramRequest};
@@ -80,9 +78,8 @@ pub fn refuse_ungranted(
             _ => true,
         }
     };
-    let missing = Vec::from_iter(
-        requests.iter().filter(|request| !grant.builtin && !is_granted(request)).cloned(),
-    );
+    let missing: Vec<_> =
+        requests.iter().filter(|request| !grant.builtin && !is_granted(request)).cloned().collect();
     let Capability { interface, action, scope, .. } = missing.first()?;
     Some(Refusal {
         reason: format!(
@@ -150,7 +147,8 @@ fn blocks_of_group(group: &[&Capability]) -> Vec<Block> {
 
 /// The same for another interface than `files`. `None` if the capabilities need no block, or are unknown.
 fn block(group: &[&Capability]) -> Option<String> {
-    let (interface, action) = (group[0].interface.as_str(), group[0].action.as_str());
+    let interface = group[0].interface.as_str();
+    let action = group[0].action.as_str();
     let scopes: Vec<&str> = group.iter().map(|capability| capability.scope.as_str()).collect();
     let names = format!("[{}]", quoted_list(scopes.iter()));
     let one_line = format!("  {interface} {{ {action} = {names} }}\n");
@@ -174,7 +172,7 @@ fn block(group: &[&Capability]) -> Option<String> {
                 let lists = crate::rule::container_lists().filter(|(.., verb)| *verb == action);
                 aligned_block(
                     interface,
-                    &Vec::from_iter(lists.map(|(list, ..)| (list, names.clone()))),
+                    &lists.map(|(list, ..)| (list, names.clone())).collect::<Vec<_>>(),
                 )
             }
             HostInterface::Packages | HostInterface::UserUnits => with_verb(&["names"]),

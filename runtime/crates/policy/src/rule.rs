@@ -213,7 +213,7 @@ fn containers_block(required: &BTreeSet<RequiredAccess>) -> String {
         }));
         (!names.is_empty()).then(|| (list, format!("[{names}]")))
     };
-    let settings = Vec::from_iter(container_lists().filter_map(setting));
+    let settings: Vec<_> = container_lists().filter_map(setting).collect();
     if settings.is_empty() { String::new() } else { aligned_block("containers", &settings) }
 }
 
@@ -228,7 +228,8 @@ fn object_block(
         Domain::Http => return http_block(verbs, names),
         _ => domain.policy_list(),
     };
-    let (names, verbs) = (quoted_list(names.iter()), quoted_list(verbs.iter()));
+    let names = quoted_list(names.iter());
+    let verbs = quoted_list(verbs.iter());
     format!(
         "  {} {{\n    {list} = [{names}]\n    verbs = [{verbs}]\n  }}\n",
         domain.interface().as_str()

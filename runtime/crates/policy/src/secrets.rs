@@ -144,9 +144,8 @@ fn declared_forms(resource: &Resource, name: &SecretName) -> BTreeSet<SecretForm
         reads.names.into_iter().flatten().any(|read| read == name.as_str())
     };
     let deferred = resource.deferred().into_iter();
-    let readers = Vec::from_iter(
-        deferred.filter(|(_, value)| reads_secret(value)).map(|(attribute, _)| attribute),
-    );
+    let readers: Vec<_> =
+        deferred.filter(|(_, value)| reads_secret(value)).map(|(attribute, _)| attribute).collect();
     // Without a reader, the secret comes through another resource, and may be in any attribute.
     let effects = resource.effects.iter().filter(|effect| {
         effect.domain == SECRET
@@ -250,7 +249,8 @@ pub(super) fn secret_rule(
         let types: BTreeSet<&str> =
             resources.iter().map(|resource| resource.id.type_name.as_str()).collect();
         let paths = patterns(resources.iter().flat_map(|resource| secret_paths(resource)));
-        let (types, paths) = (quoted_list(types.into_iter()), quoted_list(paths.iter()));
+        let types = quoted_list(types.into_iter());
+        let paths = quoted_list(paths.iter());
         // These names have no characters with a special meaning in HCL.
         let pad = if limit.contains("accounts") { " " } else { "" };
         format!(
@@ -287,12 +287,13 @@ fn limit_lines(resource: &Resource, compiled: &FileAttributes) -> String {
         .map(String::as_str)
         .filter(|name| !matches!(*name, "root" | "0"))
         .collect();
-    match accounts.is_empty() {
-        true => format!("  mode    = \"{mode:04o}\"\n"),
-        false => format!(
+    if accounts.is_empty() {
+        format!("  mode    = \"{mode:04o}\"\n")
+    } else {
+        format!(
             "  mode     = \"{mode:04o}\"\n  accounts = [{}]\n",
             quoted_list(accounts.into_iter())
-        ),
+        )
     }
 }
 

@@ -75,9 +75,12 @@ impl Policy {
 
     /// Returns the manifests that any key may assign. `*` is all.
     pub fn assigned_owners(&self) -> Vec<String> {
-        Vec::from_iter(BTreeSet::from_iter(
-            self.signers.values().flat_map(|rule| rule.owners.clone()),
-        ))
+        self.signers
+            .values()
+            .flat_map(|rule| rule.owners.clone())
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .collect::<Vec<_>>()
     }
 
     pub fn denies_key(&self, key: &PublicKey) -> bool {
@@ -110,8 +113,8 @@ impl Policy {
         if self.denies_key(root) {
             return;
         }
-        let (name, rule) =
-            (name.clone(), SignerRule { signs_keys: false, signs_modules: false, ..rule.clone() });
+        let name = name.clone();
+        let rule = SignerRule { signs_keys: false, signs_modules: false, ..rule.clone() };
         self.signers.extend(
             keys.map(|key| {
                 (format!("{name}/{key}"), SignerRule { key: key.clone(), ..rule.clone() })
@@ -136,9 +139,11 @@ impl Policy {
         if let Some(line) = self.deny.signers.get(key) {
             return refusal(format!("the policy denies its key {key} in line {line}"));
         }
-        let rules = Vec::from_iter(
-            self.signers.iter().filter(|(_, rule)| rule.key == *key && !rule.owners.is_empty()),
-        );
+        let rules: Vec<_> = self
+            .signers
+            .iter()
+            .filter(|(_, rule)| rule.key == *key && !rule.owners.is_empty())
+            .collect();
         let allows = |rule: &SignerRule| {
             owner.is_none_or(|owner| {
                 rule.owners.contains("*") || rule.owners.contains(owner.as_str())
@@ -183,7 +188,7 @@ impl Policy {
                 rule.signs_secrets.then(|| "  may set the secrets of this node\n".to_owned());
             let keys =
                 rule.signs_keys.then(|| "  may pass that on to a list of other keys\n".to_owned());
-            let owners = match Vec::from_iter(rule.owners.iter().map(String::as_str))[..] {
+            let owners = match rule.owners.iter().map(String::as_str).collect::<Vec<_>>()[..] {
                 [] => None,
                 ref all if all.contains(&"*") => Some("  may assign any manifest\n".to_owned()),
                 ref names => Some(format!("  may assign the manifests `{}`\n", names.join("`, `"))),
@@ -192,7 +197,7 @@ impl Policy {
                 "The signer `{}` ({})\n{}",
                 escape(name),
                 rule.key,
-                String::from_iter(modules.into_iter().chain(owners).chain(secrets).chain(keys))
+                modules.into_iter().chain(owners).chain(secrets).chain(keys).collect::<String>()
             )
         };
         let source = |source: &String| {
@@ -221,8 +226,9 @@ mod tests {
     #[test]
     fn signer_rule_grants_only_its_key_and_name() {
         let is_granted = |rules: &str, name: &str, signer: Option<PublicKey>| {
-            let (name, digest, required) =
-                (&name.parse().unwrap(), ComponentDigest::of(b""), &BTreeSet::new());
+            let name = &name.parse().unwrap();
+            let digest = ComponentDigest::of(b"");
+            let required = &BTreeSet::new();
             let module =
                 ModuleIdentity { name, digest, builtin: None, signer: signer.as_ref(), required };
             matches!(policy(rules).unwrap().decide(&module), Decision::Granted { .. })

@@ -70,12 +70,13 @@ pub fn suggest(
                 || is_server_pattern
                 || reads_secrets(capability)
         };
-        let detailed = super::requested::blocks(&Vec::from_iter(
-            capabilities
+        let detailed = super::requested::blocks(
+            &capabilities
                 .iter()
                 .filter(is_detailed)
-                .map(|request| with_written_trees(request, required)),
-        ));
+                .map(|request| with_written_trees(request, required))
+                .collect::<Vec<_>>(),
+        );
         let is_http = |access: &&RequiredAccess| {
             matches!(access, RequiredAccess::Object { domain: Domain::Http, .. })
         };
@@ -121,9 +122,8 @@ pub fn suggest(
             .map(|(_, note)| format!("\n# {note}"))
             .collect();
         let advice = signer.as_ref().and_then(|key| super::signer_advice(key, capabilities));
-        let advice = String::from_iter(
-            advice.iter().flat_map(|text| text.lines()).map(|line| format!("\n# {line}")),
-        );
+        let advice: String =
+            advice.iter().flat_map(|text| text.lines()).map(|line| format!("\n# {line}")).collect();
         rules.push(format!("{}{note}{advice}\n{rule}", comment(resources.iter().copied())));
     }
     for (name, resources) in secrets {
@@ -146,7 +146,7 @@ pub fn suggest(
 fn with_written_trees(request: &Capability, required: &BTreeSet<RequiredAccess>) -> Capability {
     let mut request = request.clone();
     if let Some(program) = &mut request.program {
-        let scopes = Vec::from_iter(program.writes.iter().flat_map(|scope| scope.parse()));
+        let scopes: Vec<_> = program.writes.iter().flat_map(|scope| scope.parse()).collect();
         let trees = required.iter().filter_map(|access| match access {
             RequiredAccess::Path { access: host_access::Access::Write, path }
                 if path.0.ends_with(b"/**") && crate::decide::covers(&scopes, &path.0) =>

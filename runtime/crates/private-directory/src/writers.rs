@@ -27,7 +27,8 @@ pub fn others_can_write(path: &Path, mode: u32, group: u32) -> bool {
 
 /// Returns true if `group` is the primary group of `user`, has the user's name, and has no other member.
 fn is_private_group(group: u32, user: u32, users: &str, groups: &str) -> bool {
-    let (users, groups) = (entries_with(users, 3, group), entries_with(groups, 2, group));
+    let users = entries_with(users, 3, group);
+    let groups = entries_with(groups, 2, group);
     let ([account], [group]) = (&users[..], &groups[..]) else { return false };
     account[2].parse() == Ok(user)
         && account[0] == group[0]
@@ -36,7 +37,7 @@ fn is_private_group(group: u32, user: u32, users: &str, groups: &str) -> bool {
 
 /// Returns the fields of each line that has `id` in this column.
 fn entries_with(text: &str, column: usize, id: u32) -> Vec<Vec<&str>> {
-    let entries = text.lines().map(|line| Vec::from_iter(line.split(':')));
+    let entries = text.lines().map(|line| line.split(':').collect::<Vec<_>>());
     entries
         .filter(|fields| fields.get(column).is_some_and(|field| field.parse() == Ok(id)))
         .collect()

@@ -167,7 +167,8 @@ impl CopyRequest {
             spec.hostname = rustix::system::uname().nodename().to_string_lossy().into_owned();
             spec.addresses = addresses(facts);
             let mounts = fs::read("/proc/self/mountinfo").unwrap_or_default();
-            let old_contents = Vec::from_iter(self.state_dir.join("undo").canonicalize());
+            let old_contents: Vec<_> =
+                self.state_dir.join("undo").canonicalize().into_iter().collect();
             spec.hidden.extend(mount_table::with_aliases(&old_contents, Path::new("/"), &mounts));
         }
         // The copy has its own `/run` and `/dev`.
@@ -230,9 +231,11 @@ fn addresses(facts: &Json) -> Vec<IpAddr> {
         IpAddr::V4(address) => address.is_loopback(),
         IpAddr::V6(address) => address.is_loopback() || address.is_unicast_link_local(),
     };
-    Vec::from_iter(std::collections::BTreeSet::from_iter(
-        addresses.filter(|address| !is_local(address)),
-    ))
+    addresses
+        .filter(|address| !is_local(address))
+        .collect::<std::collections::BTreeSet<_>>()
+        .into_iter()
+        .collect::<Vec<_>>()
 }
 
 pub struct NodeCopy {
@@ -304,8 +307,8 @@ impl NodeCopy {
         }
         let machine = Machine::start(&request.spec(memory_bytes, &facts.clone().into())?)?;
         let relay = Relay::start(machine.listen(0)?, request.options.network);
-        let (proxy, is_network_open) =
-            (format!("http://127.0.0.1:{}", relay.port), request.options.network);
+        let proxy = format!("http://127.0.0.1:{}", relay.port);
+        let is_network_open = request.options.network;
         let copy = Self {
             machine,
             relay,
@@ -343,13 +346,14 @@ impl NodeCopy {
     /// Writes a file of the copy, if its directory exists.
     pub fn write(&self, path: &str, text: &str) -> Result<(), CommandError> {
         let end = self.script(r#"[ ! -d "${1%/*}" ] || cat > "$1""#, &[path], text)?;
-        match end.status.success() {
-            true => Ok(()),
-            false => Err(ended(
+        if end.status.success() {
+            Ok(())
+        } else {
+            Err(ended(
                 Exit::Io,
                 format!("cannot write `{path}` in the copy: {}", end.failure()),
                 "",
-            )),
+            ))
         }
     }
 
@@ -404,8 +408,9 @@ impl NodeCopy {
         let (sender, lines) = mpsc::channel();
         send_lines(child.stdout.take().expect("it is a pipe"), 0, sender.clone());
         send_lines(child.stderr.take().expect("it is a pipe"), 1, sender);
-        let (mut outputs, mut deadline, mut status) =
-            ([Vec::new(), Vec::new()], Instant::now() + timeout, None);
+        let mut outputs = [Vec::new(), Vec::new()];
+        let mut deadline = Instant::now() + timeout;
+        let mut status = None;
         // The scripts of a survey must not ask for another one.
         let is_run = self.secret_names.try_borrow_mut().is_ok();
         let mut next_look = Instant::now();
@@ -434,7 +439,8 @@ impl NodeCopy {
                 && let Ok(Some(ended)) = child.try_wait()
             {
                 // A daemon may keep the output open.
-                (status, deadline) = (Some(ended), Instant::now() + 10 * WATCH_INTERVAL);
+                status = Some(ended);
+                deadline = Instant::now() + 10 * WATCH_INTERVAL;
             }
             match self.check_alive() {
                 Ok(()) if Instant::now() < deadline => {}
@@ -494,11 +500,12 @@ impl NodeCopy {
         let words = [&["env"], variables, &["runtime", "--json", command, "-"]].concat();
         let mut records = RunRecords::default();
         let end = self.run(
-            &Vec::from_iter(words.into_iter().chain(options)),
+            &words.into_iter().chain(options).collect::<Vec<_>>(),
             reopen(bundle)?,
             APPLY_TIMEOUT,
             |line| {
-                let (total, count) = (records.total, records.resources.len());
+                let total = records.total;
+                let count = records.resources.len();
                 records.add(line);
                 if records.total != total {
                     observer.run_started(records.total);
@@ -562,7 +569,7 @@ impl NodeCopy {
         }
         let end = self.run(&command, io::stdin(), APPLY_TIMEOUT, |_| {})?;
         let escaped = |text: &str| {
-            String::from_iter(text.lines().map(|other| host_access::terminal::line(other) + "\n"))
+            text.lines().map(|other| host_access::terminal::line(other) + "\n").collect::<String>()
         };
         io::Write::write_all(&mut io::stdout(), escaped(&end.stdout).as_bytes())
             .and_then(|()| io::Write::write_all(&mut io::stderr(), escaped(&end.stderr).as_bytes()))

@@ -28,9 +28,9 @@ pub fn directory(image: &Path, environment: &Environment) -> Result<PathBuf, Com
             &environment.client(None),
         );
         let layers = registry.image_layers()?;
-        let digest = Sha256::digest(String::from_iter(
-            layers.iter().map(|layer| layer.digest().to_string()),
-        ));
+        let digest = Sha256::digest(
+            layers.iter().map(|layer| layer.digest().to_string()).collect::<String>(),
+        );
         return unpacked(&digest, environment, |root, reserve| {
             layers.iter().try_for_each(|layer| {
                 let mut file = tempfile::tempfile_in(root).map_err(unreadable)?;
@@ -42,8 +42,9 @@ pub fn directory(image: &Path, environment: &Environment) -> Result<PathBuf, Com
     if image.is_dir() {
         return image.canonicalize().map_err(unreadable);
     }
-    let (mut file, mut digest, mut buffer) =
-        (File::open(image).map_err(unreadable)?, Sha256::new(), vec![0; 1 << 20]);
+    let mut file = File::open(image).map_err(unreadable)?;
+    let mut digest = Sha256::new();
+    let mut buffer = vec![0; 1 << 20];
     while let count @ 1.. = file.read(&mut buffer).map_err(unreadable)? {
         digest.update(&buffer[..count]);
     }
@@ -75,7 +76,8 @@ fn unpacked(
     rustix::fs::chmod(&images, 0o700.into()).map_err(|errno| unwritable(errno.into()))?;
     let _lock =
         File::open(&images).and_then(|file| file.lock().map(|()| file)).map_err(unwritable)?;
-    let directory = images.join(String::from_iter(digest.iter().map(|byte| format!("{byte:02x}"))));
+    let directory =
+        images.join(digest.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
     if !directory.exists() {
         let partial = images.join("partial");
         for entry in fs::read_dir(&images).map_err(unwritable)?.flatten() {

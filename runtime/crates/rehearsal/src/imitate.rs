@@ -54,7 +54,7 @@ pub fn prepare(
     let mut notes = Vec::new();
     let left_out = copy.machine.left_out();
     // Each running container has an overlay, which no manifest manages.
-    let named = Vec::from_iter(left_out.iter().filter(|mount| mount.kind != "overlay"));
+    let named: Vec<_> = left_out.iter().filter(|mount| mount.kind != "overlay").collect();
     if !named.is_empty() {
         let mounts = list(named.iter().map(|mount| format!("`{}` ({})", mount.point, mount.kind)));
         notes.push(note(
@@ -63,10 +63,10 @@ pub fn prepare(
             None,
         ));
     }
-    let declarations = Vec::from_iter(catalog.resources.iter().map(words));
+    let declarations: Vec<_> = catalog.resources.iter().map(words).collect();
     empty_large_logs(copy, &declarations)?;
-    let mut lacking =
-        Vec::from_iter(left_out.iter().map(|mount| MissingFiles::Tree(mount.point.clone().into())));
+    let mut lacking: Vec<_> =
+        left_out.iter().map(|mount| MissingFiles::Tree(mount.point.clone().into())).collect();
     if copy.is_of_node {
         let old_names = named_paths(&declarations, "/var/run/");
         let mut named = named_paths(&declarations, "/run/");
@@ -80,9 +80,10 @@ pub fn prepare(
         let path = ParameterName::parse(&name).ok()?.path().display().to_string();
         Path::new(&path).exists().then(|| (name, std::fs::read_to_string(&path).ok(), path))
     });
-    let values = Vec::from_iter(values);
+    let values: Vec<_> = values.into_iter().collect();
     copy.configure(|settings| {
-        (settings.settled, settings.impossible) = (settled, impossible);
+        settings.settled = settled;
+        settings.impossible = impossible;
         settings.parameters = values.iter().map(|(name, ..)| name.clone()).collect();
     })?;
     let mut named = BTreeSet::new();
@@ -144,7 +145,7 @@ fn named_paths(declarations: &[Words], prefix: &str) -> Words {
 fn empty_large_logs(copy: &NodeCopy, declarations: &[Words]) -> Result<(), CommandError> {
     let script = r#"find /var/log -type f -size +8192k "$@" -exec sh -c 'for log; do true > "$log"; done' - {} +"#;
     let named = named_paths(declarations, "/var/log/");
-    copy.script(script, &Vec::from_iter(named.iter().flat_map(|path| ["!", "-path", path])), "")
+    copy.script(script, &named.iter().flat_map(|path| ["!", "-path", path]).collect::<Vec<_>>(), "")
         .map(drop)
 }
 
@@ -156,7 +157,7 @@ fn services_in_commands(declarations: &[Words]) -> Vec<String> {
             .any(|program| Path::new(word).ends_with(program))
     };
     let commands = declarations.iter().filter(|words| words.iter().any(is_control));
-    let words = BTreeSet::from_iter(commands.flatten().map(String::as_str));
+    let words: BTreeSet<_> = commands.flatten().map(String::as_str).collect();
     if words.is_empty() {
         return Vec::new();
     }
@@ -167,7 +168,7 @@ fn services_in_commands(declarations: &[Words]) -> Vec<String> {
 }
 
 fn running_services() -> Option<BTreeSet<String>> {
-    ask_node(&Vec::from_iter(LIST_SERVICES.split(' '))).map(|text| first_words(&text))
+    ask_node(&LIST_SERVICES.split(' ').collect::<Vec<_>>()).map(|text| first_words(&text))
 }
 
 fn first_words(text: &str) -> BTreeSet<String> {
@@ -193,9 +194,10 @@ fn ask_node(command: &[&str]) -> Option<String> {
 }
 
 fn is_active(copy: &NodeCopy, unit: &str) -> bool {
-    match copy.has_systemd {
-        true => ask_node(&["systemctl", "is-active", "--", unit]).is_some(),
-        false => Path::new("/run/openrc/started").join(unit.trim_end_matches(".service")).exists(),
+    if copy.has_systemd {
+        ask_node(&["systemctl", "is-active", "--", unit]).is_some()
+    } else {
+        Path::new("/run/openrc/started").join(unit.trim_end_matches(".service")).exists()
     }
 }
 
@@ -228,9 +230,12 @@ pub(crate) fn settled_on_node(
         }
         needs.contains(&Facility::Device) || needs.contains(&Facility::Mounts)
     };
-    let mut addresses = BTreeSet::from_iter(
-        catalog.resources.iter().filter(needs_node).map(|resource| resource.id.to_string()),
-    );
+    let mut addresses: BTreeSet<_> = catalog
+        .resources
+        .iter()
+        .filter(needs_node)
+        .map(|resource| resource.id.to_string())
+        .collect();
     if addresses.is_empty() {
         return Ok(addresses);
     }
@@ -278,7 +283,7 @@ pub(crate) fn note_on_stopped_units(copy: &NodeCopy) -> Option<Note> {
 }
 
 pub fn list(names: impl Iterator<Item = String>) -> String {
-    let names = Vec::from_iter(names);
+    let names: Vec<_> = names.into_iter().collect();
     match names.split_at_checked(MAX_NAMES) {
         Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
         _ => names.join(", "),

@@ -51,9 +51,10 @@ pub fn rehearse(
     repositories::open(copy)?;
     let mut arguments = run_arguments(request);
     let progress = |name| RunProgress::new(output, name).without_records();
-    let settled = match copy.is_of_node {
-        true => imitate::settled_on_node(&catalog, request, &progress("plan"))?,
-        false => Default::default(),
+    let settled = if copy.is_of_node {
+        imitate::settled_on_node(&catalog, request, &progress("plan"))?
+    } else {
+        Default::default()
     };
     let mut notes = imitate::prepare(copy, &catalog, settled)?;
     let before = Survey::of(copy)?;
@@ -117,8 +118,8 @@ fn run_arguments(request: &NodeRequest) -> Vec<String> {
 /// Returns the resources that a second apply has not left alone.
 pub fn unsettled(second: &Report) -> Vec<Finding> {
     let findings = second.resources.iter().filter_map(|resource| {
-        let names =
-            Vec::from_iter(resource.changes.iter().map(|change| format!("`{}`", change.attribute)));
+        let names: Vec<_> =
+            resource.changes.iter().map(|change| format!("`{}`", change.attribute)).collect();
         let message = match resource.outcome {
             Outcome::Changed if names.is_empty() => {
                 "never settles: a second apply changes it again".to_owned()

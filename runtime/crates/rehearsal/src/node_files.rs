@@ -28,10 +28,9 @@ pub(crate) fn busy_programs(
     written: &[(&PathBuf, &WrittenFile)],
     units: &BTreeSet<String>,
 ) -> Vec<Finding> {
-    let programs = Vec::from_iter(
-        processes::all()
-            .filter_map(|process| Some((id(&process.join("exe").metadata().ok()?), process))),
-    );
+    let programs: Vec<_> = processes::all()
+        .filter_map(|process| Some((id(&process.join("exe").metadata().ok()?), process)))
+        .collect();
     let findings =
         written.iter().filter(|(_, file)| file.is_changed_in_place).filter_map(|(path, file)| {
             // `chmod` and `chown` leave the time of the content alone.
@@ -67,7 +66,7 @@ pub(crate) fn hard_links(written: &[(&PathBuf, &WrittenFile)]) -> Vec<Finding> {
 /// Returns the mounts of the copy that show the same files as a written path on the node.
 pub(crate) fn bind_mounts(written: &[(&PathBuf, &WrittenFile)], copy: &NodeCopy) -> Vec<Finding> {
     let table = fs::read("/proc/self/mountinfo").unwrap_or_default();
-    let points = BTreeSet::from_iter(copy.machine.written().map(|(point, _)| point));
+    let points: BTreeSet<_> = copy.machine.written().map(|(point, _)| point).collect();
     let findings = points.iter().filter(|point| **point != Path::new("/")).flat_map(|point| {
         let names = mount_table::with_aliases(&[point.to_path_buf()], Path::new("/"), &table);
         let is_written = |name: &Path| written.iter().any(|(path, _)| path.starts_with(name));

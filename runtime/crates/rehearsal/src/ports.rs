@@ -39,7 +39,7 @@ pub(crate) fn listeners(process: &str) -> Vec<Listener> {
     let of_table = |(table, protocol, state): (&str, &str, &str)| {
         let text = fs::read_to_string(format!("/proc/{process}/net/{table}")).unwrap_or_default();
         let parse = |line: &str| {
-            let fields = Vec::from_iter(line.split_whitespace());
+            let fields: Vec<_> = line.split_whitespace().collect();
             if fields.get(3) != Some(&state) {
                 return None;
             }
@@ -52,7 +52,7 @@ pub(crate) fn listeners(process: &str) -> Vec<Listener> {
                 inode: (*fields.get(9)?).to_owned(),
             })
         };
-        Vec::from_iter(text.lines().filter_map(parse))
+        text.lines().filter_map(parse).collect::<Vec<_>>()
     };
     TABLES.into_iter().flat_map(of_table).collect()
 }

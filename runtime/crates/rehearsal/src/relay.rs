@@ -83,7 +83,7 @@ struct ProxyRequest {
 impl ProxyRequest {
     fn parse(head: &[String]) -> Option<Self> {
         let (first, headers) = head.split_first()?;
-        let [method, target, _] = *Vec::from_iter(first.split(' ')) else { return None };
+        let [method, target, _] = *first.split(' ').collect::<Vec<_>>() else { return None };
         let url = match method {
             "CONNECT" => Url::parse(&format!("https://{target}")).ok()?,
             "GET" | "HEAD" => Url::parse(target).ok().filter(|url| url.scheme() == "http")?,
@@ -117,13 +117,14 @@ impl ProxyRequest {
 impl Relay {
     /// Serves `listener` until the value is dropped. It reaches no repository yet.
     pub(crate) fn start(listener: TcpListener, is_open: bool) -> Arc<Self> {
-        let (port, accepting) =
-            (listener.local_addr().map_or(0, |address| address.port()), listener.try_clone());
+        let port = listener.local_addr().map_or(0, |address| address.port());
+        let accepting = listener.try_clone();
         let relay = Arc::new(Self { port, listener, is_open, routes: Mutex::default() });
         let weak = Arc::downgrade(&relay);
         std::thread::spawn(move || {
             for client in accepting.ok()?.incoming() {
-                let (client, weak) = (client.ok(), Weak::clone(&weak));
+                let client = client.ok();
+                let weak = Weak::clone(&weak);
                 if weak.upgrade().map(|relay| Arc::weak_count(&relay))? <= MAX_CONNECTIONS {
                     let _ = std::thread::Builder::new().spawn(move || serve(&weak, &client?).ok());
                 }
@@ -185,7 +186,7 @@ impl Relay {
             return Some(note(Severity::Warning, message.to_owned(), None));
         }
         let refused = self.refused();
-        let refused = BTreeSet::from_iter(refused.iter().map(|server| secrecy.new_name(server)));
+        let refused: BTreeSet<_> = refused.iter().map(|server| secrecy.new_name(server)).collect();
         let refused = list(refused.iter().map(|server| format!("`{server}`")));
         let hint = Some("`--set rehearsal_network=true` lets it download from any server");
         (!refused.is_empty())
@@ -224,7 +225,8 @@ fn serve(relay: &Weak<Relay>, mut client: &TcpStream) -> io::Result<()> {
     client.set_read_timeout(Some(IDLE_TIMEOUT))?;
     let mut reader = BufReader::new(client);
     let lines = reader.by_ref().take(MAX_HEAD_BYTES).lines().map_while(Result::ok);
-    let request = ProxyRequest::parse(&Vec::from_iter(lines.take_while(|line| !line.is_empty())));
+    let request =
+        ProxyRequest::parse(&lines.take_while(|line| !line.is_empty()).collect::<Vec<_>>());
     let route = request.as_ref().and_then(|request| relay.upgrade()?.route(&request.url));
     let Some((request, (addresses, is_proxy))) = request.zip(route) else {
         return client.write_all(REFUSAL.as_bytes());
@@ -261,7 +263,7 @@ mod tests {
     use super::*;
 
     fn head(lines: &[&str]) -> Option<String> {
-        ProxyRequest::parse(&Vec::from_iter(lines.iter().map(|line| (*line).to_owned())))
+        ProxyRequest::parse(&lines.iter().map(|line| (*line).to_owned()).collect::<Vec<_>>())
             .map(|request| request.head(false))
     }
 

@@ -37,12 +37,14 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 
 pub fn open(copy: &NodeCopy) -> Result<(), CommandError> {
     let of_root = |named_by, root| {
-        let texts = Vec::from_iter(SOURCES.iter().flat_map(|path| texts(root, path)));
+        let texts: Vec<_> = SOURCES.iter().flat_map(|path| texts(root, path)).collect();
         let parts =
             texts.iter().flat_map(|text| text.split("\n\n")).flat_map(|text| text.split("\n["));
-        Vec::from_iter(
-            parts.filter(|part| !is_disabled(part)).flat_map(addresses).map(|url| (named_by, url)),
-        )
+        parts
+            .filter(|part| !is_disabled(part))
+            .flat_map(addresses)
+            .map(|url| (named_by, url))
+            .collect::<Vec<_>>()
     };
     let repositories =
         [of_root(NamedBy::Node, Path::new("/")), of_root(NamedBy::Image, &copy.origin)].concat();
@@ -79,8 +81,8 @@ fn texts(root: &Path, path: &str) -> Vec<String> {
     let names = fs::read_dir(root.join(&path[1..])).into_iter().flatten().flatten();
     let paths = names.map(|entry| Path::new(path).join(entry.file_name())).chain([path.into()]);
     let read = |path| {
-        let (flags, root) =
-            (OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, File::open(root).ok()?);
+        let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let root = File::open(root).ok()?;
         let file = File::from(
             rustix::fs::openat2(root, path, flags, Mode::empty(), ResolveFlags::IN_ROOT).ok()?,
         );
@@ -89,7 +91,7 @@ fn texts(root: &Path, path: &str) -> Vec<String> {
             .is_file()
             .then(|| std::io::read_to_string(file.take(MAX_FILE_BYTES)).ok())?
     };
-    let mut paths = Vec::from_iter(paths.filter(|path| is_read(path)));
+    let mut paths: Vec<_> = paths.filter(|path| is_read(path)).collect();
     paths.sort();
     paths.into_iter().filter_map(read).collect()
 }
@@ -113,9 +115,8 @@ mod tests {
     fn addresses_in_comments_do_not_count() {
         let text = "# deb http://old.example/ x\ndeb [arch=amd64] http://a.example:81/d x # http://b.example\n\
                     baseurl=https://c.example/$releasever\nURIs: mirror+http://d.example/list file:/srv";
-        let origins = Vec::from_iter(
-            addresses(text).iter().map(|address| address.origin().ascii_serialization()),
-        );
+        let origins: Vec<_> =
+            addresses(text).iter().map(|address| address.origin().ascii_serialization()).collect();
         assert_eq!(origins, ["http://a.example:81", "https://c.example", "http://d.example"]);
     }
 }

@@ -104,11 +104,10 @@ fn check_all(
     for check in checks {
         let end =
             copy.run(&["/bin/sh", "-ec", &check.command], io::empty(), COMMAND_TIMEOUT, |_| {})?;
-        let mut found = match end.status.code() == Some(check.exit_code) {
-            true => check.mismatches(&end.stdout),
-            false => {
-                vec![format!("expected exit code {}, found {}", check.exit_code, end.failure())]
-            }
+        let mut found = if end.status.code() == Some(check.exit_code) {
+            check.mismatches(&end.stdout)
+        } else {
+            vec![format!("expected exit code {}, found {}", check.exit_code, end.failure())]
         };
         if !found.is_empty() && secrecy.withholds {
             let message =

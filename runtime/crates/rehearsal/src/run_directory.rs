@@ -38,8 +38,9 @@ pub(crate) fn copy_named(
         .iter()
         .filter(|path| !path.contains("/.."))
         .flat_map(|path| Path::new(path).ancestors());
-    let (mut directories, mut lacking) = (BTreeSet::from([Path::new("/run")]), Vec::new());
-    for path in BTreeSet::from_iter(paths) {
+    let mut directories = BTreeSet::from([Path::new("/run")]);
+    let mut lacking = Vec::new();
+    for path in paths.into_iter().collect::<BTreeSet<_>>() {
         if !path.parent().is_some_and(|parent| directories.contains(parent)) {
             continue;
         }
@@ -69,7 +70,8 @@ pub(crate) fn copy_others(copy: &NodeCopy) -> Result<Option<Note>, CommandError>
         *path != state_dir && !OWN_DIRECTORIES.iter().any(|directory| path == Path::new(directory))
     };
     let mut pending = VecDeque::from([PathBuf::from("/run")]);
-    let (mut script, mut count) = (String::new(), 0);
+    let mut script = String::new();
+    let mut count = 0;
     while count < MAX_OBJECTS
         && script.len() < MAX_SCRIPT_BYTES
         && let Some(path) = pending.pop_front()
@@ -115,7 +117,9 @@ fn open_without_mounts(path: &Path) -> io::Result<File> {
 /// For a socket, a device, and a file that is large or that its owner holds back with a lease.
 fn creating_script(object: &File) -> io::Result<String> {
     let metadata = object.metadata()?;
-    let (owner, group, mode) = (metadata.uid(), metadata.gid(), metadata.mode() & 0o7777);
+    let owner = metadata.uid();
+    let group = metadata.gid();
+    let mode = metadata.mode() & 0o7777;
     let create = match FileType::from_raw_mode(metadata.mode()) {
         FileType::Directory => r#"mkdir -p "$1""#.to_owned(),
         FileType::Fifo => r#"{ [ -p "$1" ] || mkfifo "$1"; }"#.to_owned(),
@@ -126,10 +130,12 @@ fn creating_script(object: &File) -> io::Result<String> {
             ));
         }
         FileType::RegularFile if metadata.len() <= MAX_FILE_BYTES => {
-            let (mut options, mut content) = (File::options(), Vec::new());
+            let mut options = File::options();
+            let mut content = Vec::new();
             options.read(true).custom_flags(OFlags::NONBLOCK.bits().cast_signed());
             options.open(path_of(object))?.take(MAX_FILE_BYTES).read_to_end(&mut content)?;
-            let (content, modified) = (printf_format(&content), metadata.mtime());
+            let content = printf_format(&content);
+            let modified = metadata.mtime();
             format!(r#"printf '{content}' > "$1" && touch -d @{modified} "$1""#)
         }
         _ => return Err(io::ErrorKind::Unsupported.into()),
@@ -139,9 +145,12 @@ fn creating_script(object: &File) -> io::Result<String> {
 
 /// Returns a format with which `printf` prints these bytes. It has no character that a shell would interpret.
 fn printf_format(bytes: &[u8]) -> String {
-    let escaped = bytes.iter().map(|byte| match byte.is_ascii_alphanumeric() {
-        true => char::from(*byte).to_string(),
-        false => format!("\\{byte:03o}"),
+    let escaped = bytes.iter().map(|byte| {
+        if byte.is_ascii_alphanumeric() {
+            char::from(*byte).to_string()
+        } else {
+            format!("\\{byte:03o}")
+        }
     });
     escaped.collect()
 }

@@ -52,8 +52,8 @@ impl SecretNames {
         if *running > 0 {
             made.extend(found.difference(last).cloned());
         }
-        (*last, *running) =
-            (found, if is_start { *running + 1 } else { running.saturating_sub(1) });
+        *last = found;
+        *running = if is_start { *running + 1 } else { running.saturating_sub(1) };
         copy.write(file, "")
     }
 }
@@ -84,7 +84,8 @@ impl<'c> Secrecy<'c> {
                 .iter()
                 .filter_map(|resource| resource.state.semantics())
                 .any(|semantics| semantics.sensitive);
-        let mut values = Vec::from_iter(bundle.secrets().values().flat_map(|value| value.texts()));
+        let mut values: Vec<_> =
+            bundle.secrets().values().flat_map(|value| value.texts()).collect();
         values.extend(runtime_node::secrets::texts_to_mask(secrets_dir));
         values.retain(|value| !value.trim().is_empty());
         let secrets = KnownSecrets::default();

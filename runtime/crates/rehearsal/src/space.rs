@@ -67,7 +67,8 @@ fn file_systems<'c>(
 ) -> impl Iterator<Item = (&'c Path, StatVfs, Growth)> + use<'c> {
     let points = copy.machine.written().map(|(point, _)| point).chain([Path::new("/run")]);
     let points = points.filter_map(|point| Some((point, point.metadata().ok()?.dev())));
-    let (points, mut growths) = (Vec::from_iter(points), BTreeMap::<u64, Growth>::new());
+    let points: Vec<_> = points.into_iter().collect();
+    let mut growths = BTreeMap::<u64, Growth>::new();
     for (path, file) in written {
         // Parents come before their children.
         let Some((_, device)) = points.iter().rfind(|(point, _)| path.starts_with(point)) else {

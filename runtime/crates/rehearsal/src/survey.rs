@@ -87,8 +87,10 @@ fn finding(kind: FindingKind, subject: &str, message: impl Into<String>) -> Find
 
 impl Survey {
     pub(crate) fn of(copy: &NodeCopy) -> Result<Self, CommandError> {
-        let (mut accounts, mut failed_units) = (BTreeMap::new(), BTreeSet::new());
-        let (end, mut running_units) = (copy.script(SURVEY_SCRIPT, &[], "")?, BTreeSet::new());
+        let mut accounts = BTreeMap::new();
+        let mut failed_units = BTreeSet::new();
+        let end = copy.script(SURVEY_SCRIPT, &[], "")?;
+        let mut running_units = BTreeSet::new();
         let lines = if end.status.success() { end.stdout.strip_suffix("end\n") } else { None };
         let Some(lines) = lines else {
             let message =
@@ -164,9 +166,9 @@ impl Survey {
                 .iter()
                 .all(|name| !copy.settings.borrow().unstartable_units.contains(name))
         });
-        let mut findings = BTreeSet::from_iter(
-            failed.map(|unit| finding(FindingKind::FailedUnit, &unit_name(unit), "has failed")),
-        );
+        let mut findings: BTreeSet<_> = failed
+            .map(|unit| finding(FindingKind::FailedUnit, &unit_name(unit), "has failed"))
+            .collect();
         for key @ (kind, name) in before.accounts.keys().chain(self.accounts.keys()) {
             let is_declared =
                 declared.has(Domain::User.as_str(), name) || declared.has(kind.noun(), name);
@@ -200,7 +202,7 @@ impl Survey {
             };
             findings.insert(Finding { subject, ..change });
         }
-        Vec::from_iter(findings)
+        findings.into_iter().collect::<Vec<_>>()
     }
 
     /// Returns the accounts that `usermod` or `userdel` would refuse on the node. The copy itself has shown
@@ -231,14 +233,14 @@ impl Survey {
     ) -> Vec<Finding> {
         let is_old =
             |listener: &Listener| before.listeners.iter().any(|old| old.has_place_of(listener));
-        let opened =
-            Vec::from_iter(self.listeners.iter().filter(|listener| !is_old(listener)).cloned());
+        let opened: Vec<_> =
+            self.listeners.iter().filter(|listener| !is_old(listener)).cloned().collect();
         let mut on_node = if copy.is_of_node { ports::listeners("self") } else { Vec::new() };
         // The copy itself shows a conflict with a listener that it had too.
         on_node.retain(|listener| {
             !is_old(listener) && opened.iter().any(|new| new.excludes(listener))
         });
-        let owners = SocketOwners::find(&Vec::from_iter(opened.iter().chain(&on_node)));
+        let owners = SocketOwners::find(&opened.iter().chain(&on_node).collect::<Vec<_>>());
         let is_removed = |unit: &str| {
             self.files.iter().any(|(path, file)| file.is_deleted && path.ends_with(unit))
         };
@@ -274,8 +276,8 @@ impl Survey {
         declared: &DeclaredObjects<'_>,
         lists_all: bool,
     ) -> Vec<Finding> {
-        let (mut findings, mut by_directory) =
-            (Vec::new(), BTreeMap::<PathBuf, Vec<Finding>>::new());
+        let mut findings = Vec::new();
+        let mut by_directory = BTreeMap::<PathBuf, Vec<Finding>>::new();
         for (path, file) in
             written::since(&before.files, &self.files).filter(|(path, _)| !declared.has_path(path))
         {

@@ -31,7 +31,8 @@ pub struct WrittenFile {
 pub type WrittenFiles = BTreeMap<PathBuf, WrittenFile>;
 
 pub fn list(machine: &Machine) -> WrittenFiles {
-    let (mut files, mut budget) = (WrittenFiles::new(), MAX_ENTRIES);
+    let mut files = WrittenFiles::new();
+    let mut budget = MAX_ENTRIES;
     for (point, upper) in machine.written() {
         if let Ok(directory) =
             rustix::fs::open(upper, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())
@@ -62,11 +63,12 @@ fn add(directory: &OwnedFd, path: &Path, files: &mut WrittenFiles, budget: &mut 
         let Ok(stat) = statat(directory, name, AtFlags::SYMLINK_NOFOLLOW) else { continue };
         let kind = FileType::from_raw_mode(stat.st_mode);
         if kind != FileType::Directory {
-            let (is_deleted, changed) =
-                (kind == FileType::CharacterDevice, (stat.st_ctime, stat.st_ctime_nsec));
+            let is_deleted = kind == FileType::CharacterDevice;
+            let changed = (stat.st_ctime, stat.st_ctime_nsec);
             #[allow(clippy::useless_conversion, reason = "the count has 32 bits on arm64")]
             let bytes = stat.st_blocks.unsigned_abs() * 512 / u64::from(stat.st_nlink).max(1);
-            let (mode, modified) = (stat.st_mode, stat.st_mtime);
+            let mode = stat.st_mode;
+            let modified = stat.st_mtime;
             let is_changed_in_place = mode & 0o111 != 0 && has_origin(directory, name);
             let file =
                 WrittenFile { is_deleted, mode, is_changed_in_place, modified, bytes, changed };

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 /// Returns a duration in a suitable unit.
 pub fn duration(time: Duration) -> String {
-    let (seconds, milliseconds) = (time.as_secs(), time.as_millis());
+    let seconds = time.as_secs();
+    let milliseconds = time.as_millis();
     match (seconds, milliseconds) {
         (0, 0..10) => format!("{:.1} ms", time.as_secs_f64() * 1_000.0),
         (0, _) => format!("{milliseconds} ms"),

@@ -26,9 +26,8 @@ pub fn render(report: &Report, view: &ReportStyle) -> String {
 
 /// Returns the report without its heading.
 pub fn body(report: &Report, view: &ReportStyle) -> String {
-    let mut lines = Vec::from_iter(
-        visible_notes(report, view).flat_map(|note| note_lines(note, &view.palette)),
-    );
+    let mut lines: Vec<_> =
+        visible_notes(report, view).flat_map(|note| note_lines(note, &view.palette)).collect();
     let mut was_long = true;
     for block in resource_blocks(report, view, true).into_iter().chain(finding_blocks(report, view))
     {
@@ -88,7 +87,7 @@ fn finding_blocks(report: &Report, view: &ReportStyle) -> Vec<Vec<String>> {
                 line(&finding.message)
             )
         });
-        Some(Vec::from_iter([paint(style, heading)].into_iter().chain(lines)))
+        Some([paint(style, heading)].into_iter().chain(lines).collect::<Vec<_>>())
             .filter(|lines| lines.len() > 1)
     };
     headings.into_iter().enumerate().filter_map(block).collect()

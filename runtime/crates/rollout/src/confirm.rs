@@ -135,13 +135,14 @@ impl HostRun<'_> {
             .into_iter()
             .filter(|port| before.is_some_and(|before| !before.ssh_ports.contains(port)));
         let users = self.other_users(report);
-        let users =
-            Vec::from_iter([None].into_iter().chain(users.iter().map(|user| Some(user.as_str()))));
+        let users: Vec<_> =
+            [None].into_iter().chain(users.iter().map(|user| Some(user.as_str()))).collect();
         // A closed port may not answer at all, so a new one comes first.
         let ports = new_ports.take(2).map(Some).chain((!has_moved).then_some(None));
-        let mut logins =
-            Vec::from_iter(ports.flat_map(|port| users.iter().map(move |user| (*user, port))));
-        let (estate, mut cause) = (self.settings.estate, None);
+        let mut logins: Vec<_> =
+            ports.flat_map(|port| users.iter().map(move |user| (*user, port))).collect();
+        let estate = self.settings.estate;
+        let mut cause = None;
         while !logins.is_empty() && (cause.is_none() || Instant::now() < deadline) {
             let (user, port) = logins.remove(0);
             let confirm =
@@ -172,13 +173,12 @@ impl HostRun<'_> {
 
     /// Returns accounts to which the manifest gives SSH keys, first those that this run has changed.
     fn other_users(&self, report: &Report) -> Vec<String> {
-        let changed = BTreeSet::from_iter(
-            report
-                .resources
-                .iter()
-                .filter(|resource| resource.outcome == Outcome::Changed)
-                .map(|resource| &resource.id),
-        );
+        let changed: BTreeSet<_> = report
+            .resources
+            .iter()
+            .filter(|resource| resource.outcome == Outcome::Changed)
+            .map(|resource| &resource.id)
+            .collect();
         let accounts = self.bundle.catalog.resources.iter().filter_map(|resource| {
             let access = resource
                 .state
@@ -188,9 +188,9 @@ impl HostRun<'_> {
                 .filter(|access| access.kind == AccessKind::Login)?;
             Some((!changed.contains(&resource.id), access.account.clone()?))
         });
-        let mut accounts = Vec::from_iter(
-            accounts.filter(|(_, name)| !self.host.address.starts_with(&format!("{name}@"))),
-        );
+        let mut accounts: Vec<_> = accounts
+            .filter(|(_, name)| !self.host.address.starts_with(&format!("{name}@")))
+            .collect();
         // The person who applies is the most likely one to have the key.
         accounts.sort_by_key(|(is_unchanged, name)| {
             (!self.settings.options.author.user.starts_with(name.as_str()), *is_unchanged)
@@ -202,7 +202,8 @@ impl HostRun<'_> {
     /// Rolls this run back on a host that cannot do that by itself, and waits until a new login works.
     fn undo_over_open_connection(&mut self) -> Result<Report, RemoteError> {
         self.show("rolls back");
-        let (mut records, run) = (RunRecords::default(), &self.settings.run_id);
+        let mut records = RunRecords::default();
+        let run = &self.settings.run_id;
         let failed = |cause: String| {
             RemoteError::Failed(format!(
                 "no new login works, and the rollback has failed: {cause}; run `runtime undo {run}` on the console of the host"
@@ -247,9 +248,9 @@ impl HostRun<'_> {
 fn other_login_note(user: Option<&str>, port: Option<u16>) -> Option<Note> {
     let parts =
         [user.map(|user| format!("as `{user}`")), port.map(|port| format!("on port {port}"))];
-    let way = Vec::from_iter(parts.into_iter().flatten()).join(" ");
-    let (user, port) =
-        (user.unwrap_or("USER"), port.map(|port| format!(":{port}")).unwrap_or_default());
+    let way = parts.into_iter().flatten().collect::<Vec<_>>().join(" ");
+    let user = user.unwrap_or("USER");
+    let port = port.map(|port| format!(":{port}")).unwrap_or_default();
     let hint = &format!(
         "from now on, give the host `address = \"ssh://{user}@ADDRESS{port}\"` in the inventory"
     );

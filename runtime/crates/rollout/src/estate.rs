@@ -164,7 +164,7 @@ pub fn map_parallel<T: Send, R: Send>(
     threads: usize,
     work: impl Fn(T) -> R + Sync,
 ) -> Vec<R> {
-    let slots = Vec::from_iter(items.into_iter().map(|item| Mutex::new((Some(item), None))));
+    let slots: Vec<_> = items.into_iter().map(|item| Mutex::new((Some(item), None))).collect();
     let next = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         for _ in 0..threads.min(slots.len()) {

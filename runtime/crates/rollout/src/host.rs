@@ -141,7 +141,8 @@ impl HostRun<'_> {
         options: Vec<String>,
         extra: Invocation,
     ) -> (HostResult, Option<SavedPlan>) {
-        let (RunSettings { options: run, estate, .. }, host) = (self.settings, &self.host.name);
+        let RunSettings { options: run, estate, .. } = self.settings;
+        let host = &self.host.name;
         let is_noop = command == "plan" || options.iter().any(|option| option == "--health-only");
         let mut arguments = Vec::from(["--json", command, "-"].map(str::to_owned));
         arguments.extend(run.arguments.iter().cloned());
@@ -159,10 +160,8 @@ impl HostRun<'_> {
             Err(error) => return (HostResult::of_error(host, &error.into()), None),
         }
         let invocation = Invocation { arguments, stdin: CommandInput::Bundle, ..extra };
-        let (mut records, timeout) = (
-            RunRecords::default(),
-            self.timeout(if is_noop { PLAN_TIMEOUT } else { APPLY_TIMEOUT }),
-        );
+        let mut records = RunRecords::default();
+        let timeout = self.timeout(if is_noop { PLAN_TIMEOUT } else { APPLY_TIMEOUT });
         self.show(command);
         let end = self.with_session(|session| {
             session.run(invocation, timeout, |line| {
@@ -247,11 +246,11 @@ impl HostRun<'_> {
                 .any(|planned| planned.id == resource.id && planned.is_planned())
         };
         let catalog = &self.bundle.catalog;
-        let leavers = BTreeSet::from_iter(
-            catalog.resources.iter().filter(is_leaver).map(|leaver| &leaver.id),
-        );
+        let leavers: BTreeSet<_> =
+            catalog.resources.iter().filter(is_leaver).map(|leaver| &leaver.id).collect();
         self.selection.only = leavers.iter().map(ToString::to_string).collect();
-        let (names, left_out) = (self.selection.only.join(", "), self.selection.left_out(catalog));
+        let names = self.selection.only.join(", ");
+        let left_out = self.selection.left_out(catalog);
         // A resource that a leaver requires may be the one that has failed.
         let needs_other_change = plan.resources.iter().any(|planned| {
             planned.is_planned()
@@ -262,7 +261,8 @@ impl HostRun<'_> {
         if leavers.is_empty() {
             return Vec::new();
         }
-        let (mut notes, mut cause) = (Vec::new(), Some("it requires another change".to_owned()));
+        let mut notes = Vec::new();
+        let mut cause = Some("it requires another change".to_owned());
         if !needs_other_change {
             let (result, _) =
                 self.converge("apply", vec!["--confirm=off".to_owned()], Invocation::default());
@@ -390,7 +390,8 @@ impl HostRun<'_> {
 
     /// Refuses a reboot without the steps that another manifest has for this host.
     fn check_safeguards(&mut self) -> Result<(), CommandError> {
-        let (own, others) = (self.bundle.safeguards(), self.status()?.safeguards);
+        let own = self.bundle.safeguards();
+        let others = self.status()?.safeguards;
         let lacking = others.iter().find(|(owner, other)| {
             **owner != self.bundle.catalog.owner && other.has_steps && !own.has_steps
         });
@@ -411,7 +412,7 @@ impl HostRun<'_> {
         };
         let granting =
             self.bundle.catalog.resources.iter().filter(|resource| gives_access(resource));
-        let granting = BTreeSet::from_iter(granting.map(|resource| &resource.id));
+        let granting: BTreeSet<_> = granting.map(|resource| &resource.id).collect();
         runtime_command::question::destroys(plan)
             || plan
                 .resources
@@ -470,17 +471,19 @@ impl HostRun<'_> {
     /// Changes the host between its steps.
     pub(crate) fn apply(&mut self) -> HostResult {
         // The host may have gone while it has waited. A second try opens a new connection.
-        let before = match self.change.is_empty() {
-            true => None,
-            false => match self.status().or_else(|_| self.status()) {
+        let before = if self.change.is_empty() {
+            None
+        } else {
+            match self.status().or_else(|_| self.status()) {
                 Ok(status) => Some(status),
                 Err(error) => return HostResult::unreachable(&self.host.name, &error.into()),
-            },
+            }
         };
         if !self.has_steps() {
             return self.change_host(before.as_ref());
         }
-        let (host, owner) = (&self.host.name, self.bundle.catalog.owner.clone());
+        let host = &self.host.name;
+        let owner = self.bundle.catalog.owner.clone();
         // The mark comes first, so that the next run finishes the steps of a killed controller.
         if let Err(error) = self.with_session(|session| session.mark_steps(&owner, true)) {
             return HostResult::of_error(host, &error.into());

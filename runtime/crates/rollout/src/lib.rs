@@ -359,16 +359,16 @@ impl<'a> EstateRun<'a> {
 
     /// Fails if a selector names nothing on any host.
     fn check_selection(&self, bundles: &[&HostBundle]) -> Result<(), CommandError> {
-        let unmatched =
-            Vec::from_iter(bundles.iter().map(|bundle| self.selection.unmatched(&bundle.catalog)));
+        let unmatched: Vec<_> =
+            bundles.iter().map(|bundle| self.selection.unmatched(&bundle.catalog)).collect();
         let first = unmatched.first().into_iter().flatten();
         let Some(selector) =
             first.copied().find(|selector| unmatched.iter().all(|other| other.contains(selector)))
         else {
             return Ok(());
         };
-        let known =
-            BTreeSet::from_iter(bundles.iter().flat_map(|bundle| selectors(&bundle.catalog)));
+        let known: BTreeSet<_> =
+            bundles.iter().flat_map(|bundle| selectors(&bundle.catalog)).collect();
         Err(usage(
             format!("`{selector}` is neither the address of a resource or role, nor a tag"),
             suggest::one_of(selector, known.iter().map(String::as_str))
@@ -382,9 +382,9 @@ impl<'a> EstateRun<'a> {
         approved: Option<&'a HostPlans>,
     ) -> Result<Vec<PlannedHost<'a>>, CommandError> {
         let compiled = self.compile_all(reached);
-        self.check_selection(&Vec::from_iter(
-            compiled.iter().flatten().map(|(_, bundle)| &**bundle),
-        ))?;
+        self.check_selection(
+            &compiled.iter().flatten().map(|(_, bundle)| &**bundle).collect::<Vec<_>>(),
+        )?;
         let planned = self.for_each_host("plan", compiled, |index, host, (session, bundle)| {
             let mut planned =
                 self.plan_host(host, session, Arc::clone(&bundle), saved_plan_of(approved, host));
@@ -408,9 +408,13 @@ impl<'a> EstateRun<'a> {
     ) -> PlannedHost<'a> {
         let ended = |result| PlannedHost { run: None, result, saved: None };
         let unmatched = self.selection.unmatched(&bundle.catalog);
-        let only = Vec::from_iter(
-            self.selection.only.iter().filter(|selector| !unmatched.contains(selector)).cloned(),
-        );
+        let only: Vec<_> = self
+            .selection
+            .only
+            .iter()
+            .filter(|selector| !unmatched.contains(selector))
+            .cloned()
+            .collect();
         let for_this_host = |selector: &String| {
             if unmatched.contains(&selector) { String::new() } else { selector.clone() }
         };
@@ -418,7 +422,8 @@ impl<'a> EstateRun<'a> {
         if only.is_empty() && !self.selection.only.is_empty() {
             return ended(HostResult::not_run(&host.name, "`--only` names nothing on this host"));
         }
-        let (settings, selection) = (self.settings, Selection { only, skip });
+        let settings = self.settings;
+        let selection = Selection { only, skip };
         let mut run = HostRun {
             settings,
             host,
@@ -499,7 +504,7 @@ impl<'a> EstateRun<'a> {
 
     /// Asks once, if any plan deletes or replaces something.
     fn ask(&self, planned: &[PlannedHost<'_>]) -> Result<(), CommandError> {
-        let results = Vec::from_iter(planned.iter().map(|host| host.result.clone()));
+        let results: Vec<_> = planned.iter().map(|host| host.result.clone()).collect();
         let destroying =
             results.iter().filter(|result| result.report.as_ref().is_some_and(question::destroys));
         let hosts = overview::host_list(destroying.map(|result| result.host.as_str()));
@@ -515,7 +520,8 @@ impl<'a> EstateRun<'a> {
     }
 
     fn turn(&self, index: usize, run: &HostRun<'_>) -> Turn {
-        let (option, of_block) = (self.settings.options.batch, run.bundle.batch);
+        let option = self.settings.options.batch;
+        let of_block = run.bundle.batch;
         let batch = match option.into_iter().chain(of_block).min() {
             _ if run.change.is_empty() => option.unwrap_or(PARALLEL_HOSTS),
             Some(batch) => batch,
@@ -532,14 +538,14 @@ impl<'a> EstateRun<'a> {
             .iter()
             .enumerate()
             .filter_map(|(index, planned)| Some((index, planned.run.as_ref()?)));
-        let mut runs = Vec::from_iter(runs);
+        let mut runs: Vec<_> = runs.into_iter().collect();
         // A host that is out of service comes back before another one leaves. Those that stay in service
         // pass their health checks before that, too.
         runs.sort_by_key(|(_, run)| {
             (run.open_steps.is_empty(), run.bundle.batch.is_none() || !run.change.is_empty())
         });
         put_weakest_first(&mut runs);
-        let turns = Vec::from_iter(runs.iter().map(|(index, run)| self.turn(*index, run)));
+        let turns: Vec<_> = runs.iter().map(|(index, run)| self.turn(*index, run)).collect();
         let failed = planned.iter().filter(|planned| {
             planned.run.is_none() && planned.result.outcome == HostOutcome::Failed
         });
@@ -552,11 +558,11 @@ impl<'a> EstateRun<'a> {
                     while let Some(index) =
                         (!estate.is_interrupted()).then(|| rollout.start()).flatten()
                     {
-                        let (mut run, sender) =
-                            (planned[index].run.take().expect("it starts once"), sender.clone());
+                        let mut run = planned[index].run.take().expect("it starts once");
+                        let sender = sender.clone();
                         scope.spawn(move || {
-                            let (host, notes) =
-                                (run.host, [warnings(&run.bundle), run.notes.clone()].concat());
+                            let host = run.host;
+                            let notes = [warnings(&run.bundle), run.notes.clone()].concat();
                             let result = estate
                                 .progress
                                 .track(&host.name, "starts", || catch_panic(host, || run.apply()));
@@ -586,17 +592,21 @@ impl<'a> EstateRun<'a> {
         let reason = if estate.is_interrupted() { INTERRUPTED } else { "another host failed" };
         let waiting =
             planned.iter_mut().filter_map(|host| Some((host.run.take()?, &mut host.result)));
-        map_parallel(Vec::from_iter(waiting), PARALLEL_HOSTS, |(mut run, result)| {
-            let plan =
-                std::mem::replace(result, HostResult::not_run(&run.host.name, reason)).report;
-            if let Some(plan) = plan
-                && !estate.is_interrupted()
-            {
-                result.notes.extend(
-                    catch_panic(run.host, || run.disable_leavers(&plan)).unwrap_or_default(),
-                );
-            }
-        });
+        map_parallel(
+            waiting.into_iter().collect::<Vec<_>>(),
+            PARALLEL_HOSTS,
+            |(mut run, result)| {
+                let plan =
+                    std::mem::replace(result, HostResult::not_run(&run.host.name, reason)).report;
+                if let Some(plan) = plan
+                    && !estate.is_interrupted()
+                {
+                    result.notes.extend(
+                        catch_panic(run.host, || run.disable_leavers(&plan)).unwrap_or_default(),
+                    );
+                }
+            },
+        );
     }
 }
 
@@ -609,7 +619,7 @@ fn put_weakest_first(runs: &mut [(usize, &HostRun<'_>)]) {
     for places in
         overview::group_by(places.map(|(place, (_, run))| (run.bundle.rollouts.clone(), place)))
     {
-        let mut pool = Vec::from_iter(places.iter().map(|place| runs[*place]));
+        let mut pool: Vec<_> = places.iter().map(|place| runs[*place]).collect();
         pool.sort_by_key(|(_, run)| (!run.is_unhealthy, !run.has_drift));
         places.into_iter().zip(pool).for_each(|(place, run)| runs[place] = run);
     }

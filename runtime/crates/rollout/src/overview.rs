@@ -103,7 +103,8 @@ impl HostResult {
     pub(crate) fn fail(&mut self, exit: Exit, error: String) {
         self.outcome =
             if exit == Exit::Interrupted { HostOutcome::Interrupted } else { HostOutcome::Failed };
-        (self.exit, self.error) = (Some(exit), Some(error));
+        self.exit = Some(exit);
+        self.error = Some(error);
     }
 
     pub(crate) fn has_succeeded(&self) -> bool {
@@ -112,7 +113,7 @@ impl HostResult {
 
     fn summary(&self) -> String {
         let error = self.error.iter().filter_map(|error| error.lines().next().map(line));
-        Vec::from_iter(self.report.iter().map(runtime_report::summary).chain(error)).join("; ")
+        self.report.iter().map(runtime_report::summary).chain(error).collect::<Vec<_>>().join("; ")
     }
 
     /// Returns the lines of each thing that there is to say, apart from the summary.
@@ -142,20 +143,22 @@ pub fn message(error: &dyn Error) -> String {
 pub fn host_list<'n>(names: impl IntoIterator<Item = &'n str>) -> String {
     let follows = |earlier: &&str, later: &&str| {
         let stem = earlier.trim_end_matches(|c: char| c.is_ascii_digit());
-        let (number, width) = (earlier[stem.len()..].parse::<u32>(), earlier.len() - stem.len());
+        let number = earlier[stem.len()..].parse::<u32>();
+        let width = earlier.len() - stem.len();
         number.is_ok_and(|number| *later == format!("{stem}{:0width$}", u64::from(number) + 1))
     };
-    let names = Vec::from_iter(names);
+    let names: Vec<_> = names.into_iter().collect();
     let ranges = names.chunk_by(follows).map(|range| match range {
         [first, _, .., last] => format!("{first}..{last}"),
         _ => range.join(", "),
     });
-    line(&Vec::from_iter(ranges).join(", "))
+    line(&ranges.into_iter().collect::<Vec<_>>().join(", "))
 }
 
 /// Groups the items that have equal keys, in the order of their first ones.
 pub fn group_by<K: Ord, T>(items: impl IntoIterator<Item = (K, T)>) -> Vec<Vec<T>> {
-    let (mut indices, mut groups) = (BTreeMap::new(), Vec::<Vec<T>>::new());
+    let mut indices = BTreeMap::new();
+    let mut groups = Vec::<Vec<T>>::new();
     for (key, item) in items {
         let index = *indices.entry(key).or_insert(groups.len());
         groups.resize_with(groups.len().max(index + 1), Vec::new);
@@ -167,7 +170,8 @@ pub fn group_by<K: Ord, T>(items: impl IntoIterator<Item = (K, T)>) -> Vec<Vec<T
 /// Returns what two blocks must share to be shown once: all but the context of their diffs, and the
 /// names of their hosts.
 fn fold_key(lines: &[String], host: &str) -> Vec<String> {
-    let (mut key, mut is_in_diff) = (Vec::new(), false);
+    let mut key = Vec::new();
+    let mut is_in_diff = false;
     for text in lines {
         let text = anstream::adapter::strip_str(text).to_string();
         let inner = text.strip_prefix("        ");
@@ -202,7 +206,7 @@ fn sections(results: &[HostResult], style: &ReportStyle) -> Vec<(String, Vec<Str
     });
     let folded = group_by(blocks).into_iter().map(|mut group| {
         let has_variants = group.iter().any(|(_, lines)| *lines != group[0].1);
-        let hosts = Vec::from_iter(group.iter().map(|(host, _)| *host));
+        let hosts: Vec<_> = group.iter().map(|(host, _)| *host).collect();
         let has_own_names =
             has_variants && fold_key(&group[0].1, group[0].0).iter().any(|key| key.contains('\0'));
         (
@@ -256,7 +260,7 @@ fn totals(results: &[HostResult]) -> String {
     format!(
         "{}: {}{}{}",
         count(results.len(), "host"),
-        Vec::from_iter(counts).join(", "),
+        counts.into_iter().collect::<Vec<_>>().join(", "),
         named("drift", |report| report.resources.iter().any(|resource| resource.drift)),
         named("reboot needed", |report| report.needs_reboot),
     )
@@ -313,7 +317,7 @@ pub(crate) fn answer(
 
 /// Returns the worst exit code, and the data of the `result` record. A host without a code has not run.
 pub fn conclusion<'h>(exits: impl Iterator<Item = (&'h str, Option<Exit>)>) -> (Exit, Json) {
-    let exits = Vec::from_iter(exits);
+    let exits: Vec<_> = exits.into_iter().collect();
     let worst =
         Exit::ALL.into_iter().find(|exit| exits.iter().any(|(_, other)| *other == Some(*exit)));
     let hosts = exits
@@ -364,7 +368,7 @@ mod tests {
                 _ => HostResult::of_report(&host, report, false),
             }
         };
-        let results = Vec::from_iter((1..=40).map(result));
+        let results: Vec<_> = (1..=40).map(result).collect();
         insta::assert_snapshot!(render(&results, &ReportStyle::default()), @r#"
         on n01, n02, n04..n40 (as on n01, each with its own name):
           ~ file.hosts will be updated

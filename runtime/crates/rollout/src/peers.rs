@@ -30,23 +30,29 @@ pub(crate) fn lock_peers(
         || planned.iter().filter_map(|host| host.run.as_ref()).filter(|run| run.has_steps());
     let pool =
         |selector: &String| settings.estate.inventory.select_known(selector).unwrap_or_default();
-    let mut selectors = Vec::from_iter(leaving().flat_map(|run| run.bundle.rollouts.clone()));
+    let mut selectors: Vec<_> = leaving().flat_map(|run| run.bundle.rollouts.clone()).collect();
     selectors.sort();
     selectors.dedup();
-    let pools = Vec::from_iter(selectors.iter().map(pool));
+    let pools: Vec<_> = selectors.iter().map(pool).collect();
     let selected = |host: &Host| planned.iter().find(|planned| planned.result.host == host.name);
     let is_peer = |host: &&Host| {
         selected(host).is_none_or(|planned| planned.run.is_none())
             && pools.iter().flatten().any(|pool| pool.name == host.name)
     };
-    let peers =
-        Vec::from_iter(settings.estate.inventory.hosts.iter().filter(is_peer).map(|host| {
+    let peers: Vec<_> = settings
+        .estate
+        .inventory
+        .hosts
+        .iter()
+        .filter(is_peer)
+        .map(|host| {
             (
                 host,
                 selected(host)
                     .is_some_and(|planned| planned.result.outcome == HostOutcome::Unreachable),
             )
-        }));
+        })
+        .collect();
     let (states, sessions): (Vec<_>, Vec<_>) =
         map_parallel(peers, PARALLEL_HOSTS, |(host, is_unreachable)| {
             let (state, session) =
@@ -58,13 +64,14 @@ pub(crate) fn lock_peers(
     for (selector, pool) in selectors.iter().zip(&pools) {
         let leaves = |run: &HostRun<'_>| run.has_steps() && run.bundle.rollouts.contains(selector);
         let peers = states.iter().filter(|(name, _)| pool.iter().any(|host| host.name == *name));
-        let peers = Vec::from_iter(peers);
+        let peers: Vec<_> = peers.into_iter().collect();
         let leaving = planned.iter().filter(|host| host.run.as_ref().is_some_and(leaves)).count();
         for host in planned.iter_mut() {
             let Some(run) = host.run.as_mut().filter(|run| leaves(run)) else { continue };
             let at_once = run.bundle.batch.unwrap_or(1).min(leaving);
             if let Err(error) = check(run, &peers, pool.len().saturating_sub(at_once)) {
-                (host.result, host.run) = (HostResult::of_error(&run.host.name, &error), None);
+                host.result = HostResult::of_error(&run.host.name, &error);
+                host.run = None;
             }
         }
     }
@@ -100,8 +107,8 @@ fn check(
             return Err(RemoteError::Locked(format!("{holder}, through its peer {name}")).into());
         }
     }
-    let missing =
-        Vec::from_iter(peers.iter().filter(|peer| !matches!(peer.1, PeerState::InService)));
+    let missing: Vec<_> =
+        peers.iter().filter(|peer| !matches!(peer.1, PeerState::InService)).collect();
     if missing.is_empty() || !run.open_steps.is_empty() {
         return Ok(());
     }

@@ -54,7 +54,8 @@ impl HostPlans {
         let Some(file) = path.is_file().then(|| File::open(path).ok()).flatten() else {
             return Ok(None);
         };
-        let (mut file, mut start) = (BufReader::new(file.take(MAX_FILE_BYTES)), Vec::new());
+        let mut file = BufReader::new(file.take(MAX_FILE_BYTES));
+        let mut start = Vec::new();
         let read = file.by_ref().take(64).read_to_end(&mut start);
         if read.is_err() || !String::from_utf8_lossy(&start).contains("\"hosts_plan_version\"") {
             return Ok(None);
@@ -79,7 +80,7 @@ impl HostPlans {
             Some(plan) => HostResult { steps, ..HostResult::of_report(&name, plan.report, false) },
             None => HostResult { error, ..HostResult::not_run(&name, "") },
         };
-        let results = Vec::from_iter(self.hosts.into_iter().map(result));
+        let results: Vec<_> = self.hosts.into_iter().map(result).collect();
         let remark = format!("planned by {}\n", self.author);
         CommandResult {
             exit: Exit::Done,

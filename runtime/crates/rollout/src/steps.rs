@@ -42,9 +42,13 @@ pub fn describe(step: &HostStep) -> String {
             word.clone()
         }
     };
-    let (place, command) =
-        (step.on.as_deref().unwrap_or("the controller"), step.command.iter().map(word));
-    format!("{}, on {place}: {}{stdin}", title(step), Vec::from_iter(command).join(" "))
+    let place = step.on.as_deref().unwrap_or("the controller");
+    let command = step.command.iter().map(word);
+    format!(
+        "{}, on {place}: {}{stdin}",
+        title(step),
+        command.into_iter().collect::<Vec<_>>().join(" ")
+    )
 }
 
 /// Runs the steps of one phase for `host`, and adds a line to `done` for each. Stops at a failure.
@@ -93,7 +97,8 @@ pub fn around_undo(
 /// Runs a step on each of its hosts, or in `directory` of the controller. Returns the reason if it fails.
 fn run(step: &HostStep, estate: &Estate, directory: &Path) -> Result<(), String> {
     let with_tries = |once: &dyn Fn() -> Result<(), String>| {
-        let (mut result, seen) = (once(), estate.interrupts.count());
+        let mut result = once();
+        let seen = estate.interrupts.count();
         for _ in 1..step.settings.tries {
             let sleep = Duration::from_millis(step.settings.sleep_ms);
             if result.is_ok() || estate.interrupts.count() > seen || !estate.interrupts.sleep(sleep)
@@ -111,7 +116,7 @@ fn run(step: &HostStep, estate: &Estate, directory: &Path) -> Result<(), String>
         with_tries(&|| run_on(step, estate, host))
             .map_err(|reason| format!("on {}: {reason}", host.name))
     });
-    Vec::from_iter(results).into_iter().collect()
+    results.into_iter().collect::<Vec<_>>().into_iter().collect()
 }
 
 #[expect(clippy::disallowed_methods, reason = "runs the command of the top manifest")]
@@ -146,6 +151,6 @@ fn run_on(step: &HostStep, estate: &Estate, host: &Host) -> Result<(), String> {
 }
 
 fn with_output(reason: &str, output: &str) -> String {
-    let lines = Vec::from_iter(output.lines());
+    let lines: Vec<_> = output.lines().collect();
     [&[reason], &lines[lines.len().saturating_sub(MAX_OUTPUT_LINES)..]].concat().join("\n")
 }

@@ -74,7 +74,8 @@ impl Rollout {
         if self.running.values().chain([next]).any(|turn| limit(turn) <= self.running.len()) {
             return None;
         }
-        let (index, turn) = (next.index, self.waiting.pop_front()?);
+        let index = next.index;
+        let turn = self.waiting.pop_front()?;
         self.running.insert(index, turn);
         Some(index)
     }
@@ -113,7 +114,7 @@ mod tests {
     /// Returns the hosts that start together, if those in `ends` do not succeed.
     fn waves(mut rollout: Rollout, ends: &[(usize, TurnEnd)]) -> Vec<Vec<usize>> {
         let wave = || {
-            let started = Vec::from_iter(std::iter::from_fn(|| rollout.start()));
+            let started: Vec<_> = std::iter::from_fn(|| rollout.start()).into_iter().collect();
             for index in &started {
                 let end = ends.iter().find(|(other, _)| other == index);
                 rollout.end(*index, end.map_or(TurnEnd::Succeeded, |(_, end)| *end));

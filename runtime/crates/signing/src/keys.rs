@@ -123,7 +123,7 @@ impl PublicKey {
         signature: &str,
     ) -> Result<(), SignatureError> {
         let verify = || {
-            let [_, of_content, _, of_comment] = Vec::from_iter(signature.lines())[..] else {
+            let [_, of_content, _, of_comment] = signature.lines().collect::<Vec<_>>()[..] else {
                 return None;
             };
             // The library accepts other spellings, so that a changed file would still be valid.

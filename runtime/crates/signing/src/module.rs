@@ -36,9 +36,10 @@ pub fn request_lines(capabilities: &[Capability]) -> BTreeSet<String> {
             !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic() && !"\"\\;".contains(c));
         if is_plain { format!(" {text}") } else { format!(" \"{}\"", text.escape_default()) }
     };
-    let words = |texts: &[String]| String::from_iter(texts.iter().map(word));
+    let words = |texts: &[String]| texts.iter().map(word).collect::<String>();
     let line = |Capability { interface, action, scope, reason: _, program }: &Capability| {
-        let mut line = String::from_iter([interface, action, scope].map(word))[1..].to_owned();
+        let mut line =
+            [interface, action, scope].map(word).into_iter().collect::<String>()[1..].to_owned();
         match program {
             Some(runtime_model::description::ProgramRequest {
                 arguments,
@@ -160,7 +161,8 @@ mod tests {
     const MODULES: [&[u8]; 2] = [b"\0asm\x0d\0\x01\0", b"type \"a\" {}"];
 
     fn metadata(key: &SecretKey) -> ModuleMetadata {
-        let (name, requests) = ("a".parse().unwrap(), BTreeSet::from(["files read /a".to_owned()]));
+        let name = "a".parse().unwrap();
+        let requests = BTreeSet::from(["files read /a".to_owned()]);
         ModuleMetadata { name, requests, signer: key.public_key(), version: Version::new(1, 2, 3) }
     }
 
@@ -200,7 +202,7 @@ mod tests {
         };
         let lines = request_lines(&[run(&["-x"], &["ann"]), run(&["-x;", "as", "ann"], &[])]);
         assert_eq!(
-            Vec::from_iter(lines),
+            lines.into_iter().collect::<Vec<_>>(),
             [r#"processes run /bin/a "-x;" as ann"#, "processes run /bin/a -x; as ann"]
         );
     }

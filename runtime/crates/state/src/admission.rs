@@ -96,7 +96,8 @@ impl StateView {
         resources: &[ResourceClaims],
         skipped: &[ResourceId],
     ) -> Result<ClaimConflicts, StoreError> {
-        let (connection, failed) = (&self.connection, self.failed("read claims"));
+        let connection = &self.connection;
+        let failed = self.failed("read claims");
         let retaining = resources_keeping_claims(connection, owner, skipped).map_err(&failed)?;
         conflicts_with(connection, owner, resources, &retaining).map_err(&failed)
     }
@@ -118,7 +119,8 @@ impl Store {
         batch.move_resources(&receipt.owner, &old.moved)?;
         batch.separate_parts(run, &receipt.owner, &old.parts)?;
         let failed = batch.failed("record claims");
-        let (connection, owner) = (batch.connection(), &receipt.owner);
+        let connection = batch.connection();
+        let owner = &receipt.owner;
         let retaining = resources_keeping_claims(connection, owner, skipped).map_err(&failed)?;
         let found = conflicts_with(connection, owner, resources, &retaining).map_err(&failed)?;
         if !found.is_empty() {
@@ -259,7 +261,8 @@ fn replace_claims(
     retaining: &BTreeSet<ResourceId>,
 ) -> rusqlite::Result<()> {
     let mut declared = declarations(connection, owner)?;
-    let (mut unchanged, mut others) = (HashSet::with_capacity(resources.len()), Vec::new());
+    let mut unchanged = HashSet::with_capacity(resources.len());
+    let mut others = Vec::new();
     for new in resources {
         match declared.remove_entry(&new.resource.to_string()) {
             Some((address, old)) if old.digest.is_some() && old.digest == new.digest => {
@@ -274,7 +277,8 @@ fn replace_claims(
     for (new, attributes) in &others {
         let is_stored = released.get(&new.resource).map_or(new.claims.is_empty(), |held| {
             *attributes == new.declared
-                && BTreeSet::from_iter(held) == BTreeSet::from_iter(&new.claims)
+                && held.iter().collect::<BTreeSet<_>>()
+                    == new.claims.iter().collect::<BTreeSet<_>>()
         });
         if is_stored {
             released.remove(&new.resource);
@@ -322,7 +326,8 @@ fn claims_except(
 ) -> rusqlite::Result<BTreeMap<ResourceId, Vec<Claim>>> {
     let sql =
         "SELECT resource, domain, key, qualifier FROM claims WHERE owner = ?1 ORDER BY 1, 2, 3, 4";
-    let (mut query, mut claims) = (connection.prepare(sql)?, BTreeMap::<_, Vec<_>>::new());
+    let mut query = connection.prepare(sql)?;
+    let mut claims = BTreeMap::<_, Vec<_>>::new();
     let mut rows = query.query([owner.as_str()])?;
     while let Some(row) = rows.next()? {
         if !skipped.contains(row.get_ref(0)?.as_str()?) {

@@ -41,7 +41,8 @@ impl OwnedClaim {
         if ours == theirs {
             return Ok(());
         }
-        let (ours, theirs) = (ours.json(), theirs.json());
+        let ours = ours.json();
+        let theirs = theirs.json();
         let mut members = ours.as_object().into_iter().flatten();
         let contradicts = |(name, value): &(&String, &Json)| {
             theirs.get(name).is_some_and(|other| other != *value)
@@ -140,7 +141,8 @@ type IndexesByKey = BTreeMap<Vec<u8>, Vec<usize>>;
 impl ClaimIndex {
     /// Adds a claim, without a check for conflicts.
     pub(super) fn insert(&mut self, held: OwnedClaim) {
-        let (index, Claim { domain, key, qualifier }) = (self.held.len(), held.claim.clone());
+        let index = self.held.len();
+        let Claim { domain, key, qualifier } = held.claim.clone();
         let qualified = self.by_qualifier.entry((domain.clone(), qualifier)).or_default();
         qualified.entry(key.0.clone()).or_default().push(index);
         self.all.entry(domain).or_default().entry(key.0).or_default().push(index);

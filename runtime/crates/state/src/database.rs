@@ -226,8 +226,8 @@ pub(super) fn open_to_read(
     scratch: &Path,
 ) -> Result<Option<StateView>, StoreError> {
     let size = |stat: Option<rustix::fs::Stat>| stat.map_or(0, |stat| stat.st_size);
-    let (main, log) =
-        (size(own_file(directory, path)?), size(own_file(directory, &wal_path(path))?));
+    let main = size(own_file(directory, path)?);
+    let log = size(own_file(directory, &wal_path(path))?);
     let (connection, content) = match (main, log) {
         (0, 0) => return Ok(None),
         (_, 0) => {

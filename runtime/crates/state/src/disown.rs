@@ -78,8 +78,8 @@ impl StateView {
         let sql = "SELECT owner, resource, domain, key, qualifier FROM claims \
                    WHERE (?1 IS NULL OR owner = ?1) AND (?2 IS NULL OR (domain = ?2 AND key = ?3)) \
                    ORDER BY owner, resource, domain, key, qualifier";
-        let (domain, key) =
-            (object.map(|object| &object.domain), object.map(|object| &object.key.0));
+        let domain = object.map(|object| &object.domain);
+        let key = object.map(|object| &object.key.0);
         self.query_all(
             "read claims",
             sql,

@@ -138,7 +138,8 @@ fn read(directory: &Path) -> Result<Option<FingerprintKey>, StoreError> {
 }
 
 fn make(directory: &Path) -> Result<FingerprintKey, StoreError> {
-    let (path, beside) = (directory.join(FILE_NAME), directory.join("fingerprint-key.new"));
+    let path = directory.join(FILE_NAME);
+    let beside = directory.join("fingerprint-key.new");
     let mut key = Zeroizing::new([0; KEY_BYTES]);
     getrandom::fill(key.as_mut_slice())
         .map_err(|error| failed("generate the key for", &path, std::io::Error::other(error)))?;

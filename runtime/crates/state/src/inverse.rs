@@ -34,7 +34,7 @@ type Table = (&'static str, &'static [&'static str], &'static [&'static str]);
 /// Returns an SQL expression whose value is the statement that restores `row`.
 fn restoring_statement((table, key, others): Table, row: &str) -> String {
     let columns = [key, others].concat();
-    let values = Vec::from_iter(columns.iter().map(|column| format!("quote({row}.{column})")));
+    let values: Vec<_> = columns.iter().map(|column| format!("quote({row}.{column})")).collect();
     format!(
         "'INSERT OR REPLACE INTO {table} ({}) VALUES (' || {} || ')'",
         columns.join(", "),
@@ -63,7 +63,8 @@ fn triggers(run: &RunId) -> String {
                 "INSERT INTO inverse (run, resource, statement) VALUES ('{run}', {row}.resource, {statement});"
             )
         };
-        let (mut put, delete) = (note("OLD", &put), note("NEW", &delete));
+        let mut put = note("OLD", &put);
+        let delete = note("NEW", &delete);
         if table == recorded {
             put += &with_claims.concat();
         }

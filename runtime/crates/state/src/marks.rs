@@ -49,16 +49,17 @@ pub(super) fn check_run(directory: &Path, view: &StateView) -> Result<(), StoreE
     let length = opened.and_then(|file| rustix::io::read(file, &mut bytes)).unwrap_or(0);
     let Ok(run) = String::from_utf8_lossy(&bytes[..length]).parse::<RunId>() else { return Ok(()) };
     let query = "SELECT EXISTS (SELECT 1 FROM runs WHERE run = ?1 AND receipt IS NOT NULL)";
-    match view
+    if view
         .connection
         .query_row(query, [run.as_str()], |row| row.get(0))
         .map_err(view.failed("read runs"))?
     {
-        true => Ok(()),
-        false => Err(StoreError::Damaged {
+        Ok(())
+    } else {
+        Err(StoreError::Damaged {
             path: wal_path(&view.path),
             detail: format!("the records of the run {run} are lost"),
-        }),
+        })
     }
 }
 

@@ -43,7 +43,8 @@ pub fn read_list<T: DeserializeOwned + Default>(
 /// Stores the marks of `files`, and each later change of them. The caller must hold the lock of the
 /// directory.
 pub fn persist(directory: &Path, files: &SecretFiles) -> Result<(), StoreError> {
-    let (saved, owned) = (read(directory)?, directory.to_owned());
+    let saved = read(directory)?;
+    let owned = directory.to_owned();
     let saving =
         files.save_with(&saved, Box::new(move |marks| write_list(&owned, FILE_NAME, &marks)));
     saving.map_err(|error| failed("write", &directory.join(FILE_NAME), error))

@@ -199,8 +199,12 @@ impl UndoLogs {
     ///
     /// Only applies count as runs, so that each of them can be undone in turn. A run that awaits its confirmation always stays.
     pub fn prune(&self, limits: UndoLimits) -> Result<BTreeSet<RunId>, StoreError> {
-        let (mut retained, mut applies, mut bytes, mut is_full) = (BTreeSet::new(), 0, 0, false);
-        let (mut directories, unconfirmed) = (self.directories(), self.unconfirmed_run());
+        let mut retained = BTreeSet::new();
+        let mut applies = 0;
+        let mut bytes = 0;
+        let mut is_full = false;
+        let mut directories = self.directories();
+        let unconfirmed = self.unconfirmed_run();
         directories.reverse();
         // Otherwise a file that drifts each hour would push out the change that somebody wants to roll back.
         if let [_newest, earlier @ ..] = &mut directories[..] {
@@ -257,7 +261,8 @@ pub fn read_json<T: DeserializeOwned>(path: &Path) -> Option<T> {
 /// Replaces a file of the directory durably, with one rename.
 #[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
 pub fn write_json(path: &Path, value: &impl Serialize) -> Result<(), StoreError> {
-    let (directory, beside) = (path.parent().unwrap_or(path), path.with_file_name("new"));
+    let directory = path.parent().unwrap_or(path);
+    let beside = path.with_file_name("new");
     let write = || {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
         let mut file = fs::OpenOptions::new()

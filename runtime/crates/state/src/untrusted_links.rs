@@ -19,7 +19,8 @@ pub fn read(directory: &Path) -> Result<BTreeSet<String>, StoreError> {
 
 /// Stores the places of `links`, and each later change of them. The caller must hold the lock of the directory.
 pub fn persist(directory: &Path, links: &UntrustedLinks) -> Result<(), StoreError> {
-    let (saved, owned) = (read(directory)?, directory.to_owned());
+    let saved = read(directory)?;
+    let owned = directory.to_owned();
     let save = move |places: &BTreeSet<String>| -> io::Result<()> {
         write_list(&owned, FILE_NAME, places)
     };

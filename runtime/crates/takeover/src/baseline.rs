@@ -78,9 +78,11 @@ impl Comparison {
     }
 
     pub fn text(&self, shows_accepted: bool) -> String {
-        let rows = Vec::from_iter(
-            self.findings.iter().filter(|row| shows_accepted || row.status != Status::Accepted),
-        );
+        let rows: Vec<_> = self
+            .findings
+            .iter()
+            .filter(|row| shows_accepted || row.status != Status::Accepted)
+            .collect();
         let mut text = String::new();
         for section in rows.chunk_by(|left, right| left.category == right.category) {
             let width = section.iter().map(|row| row.id.len()).max().unwrap_or(0).min(MAX_COLUMN);

@@ -50,11 +50,11 @@ impl Entry {
 /// Reduces the last part of an id or a path to a name that is safe in HCL and on each file system.
 fn plain_name(id: &str) -> String {
     let last = id.rsplit(['/', ':']).next().unwrap_or_default();
-    let name = String::from_iter(
-        last.chars()
-            .take(60)
-            .map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '_' }),
-    );
+    let name: String = last
+        .chars()
+        .take(60)
+        .map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '_' })
+        .collect();
     if name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') {
         name
     } else {
@@ -69,7 +69,7 @@ fn list(items: &[String], indent: &str) -> String {
     }
     format!(
         "[\n{}{indent}]",
-        String::from_iter(items.iter().map(|item| format!("{indent}  {item},\n")))
+        items.iter().map(|item| format!("{indent}  {item},\n")).collect::<String>()
     )
 }
 
@@ -141,9 +141,11 @@ impl Project {
         }
         let [repositories, packages] =
             [Category::Repositories, Category::Packages].map(|category| {
-                Vec::from_iter(
-                    entries.values().filter(|entry| entry.category == category).map(Entry::address),
-                )
+                entries
+                    .values()
+                    .filter(|entry| entry.category == category)
+                    .map(Entry::address)
+                    .collect::<Vec<_>>()
             });
         let [(repositories, mut gathered), (packages, more_gathered)] =
             [repositories, packages].map(gather);
@@ -231,21 +233,22 @@ impl Project {
     }
 
     fn add(&mut self, entry: &Entry, section: &str, orders: [(&str, Option<&Vec<String>>); 2]) {
-        let ((type_name, names), mut pairs) = (LISTING_TYPES[entry.kind], Vec::new());
+        let (type_name, names) = LISTING_TYPES[entry.kind];
+        let mut pairs = Vec::new();
         for name in names.split(' ') {
             let value = match entry.resource.attributes.get(name) {
                 None => continue,
                 Some(Value::Plain(Json::Array(items))) => {
                     let item =
                         |item: &Json| item.as_str().map_or_else(|| expression(item, ""), quoted);
-                    list(&Vec::from_iter(items.iter().map(item)), "  ")
+                    list(&items.iter().map(item).collect::<Vec<_>>(), "  ")
                 }
                 Some(Value::Plain(json)) => expression(json, "  "),
                 Some(Value::Each(items)) if items.len() == 1 => quoted(&items[0]),
                 Some(Value::Each(items)) => {
                     pairs.push((
                         "for_each",
-                        list(&Vec::from_iter(items.iter().map(|item| quoted(item))), "  "),
+                        list(&items.iter().map(|item| quoted(item)).collect::<Vec<_>>(), "  "),
                     ));
                     "each.key".into()
                 }
@@ -257,7 +260,10 @@ impl Project {
                     let members = keys
                         .iter()
                         .map(|key| (quoted(key), self.variable(entry, &Secret::named(key))));
-                    format!("{{\n{}  }}", assignments(&Vec::from_iter(members), "    "))
+                    format!(
+                        "{{\n{}  }}",
+                        assignments(&members.into_iter().collect::<Vec<_>>(), "    ")
+                    )
                 }
             };
             pairs.push((name, value));
@@ -268,7 +274,7 @@ impl Project {
         let orders = orders.into_iter().filter_map(|(name, addresses)| {
             Some((name, list(addresses.filter(|list| !list.is_empty())?, "    ")))
         });
-        let meta = match &Vec::from_iter(orders)[..] {
+        let meta = match &orders.into_iter().collect::<Vec<_>>()[..] {
             [] => String::new(),
             [(name, list)] if !list.contains('\n') => format!("  meta {{ {name} = {list} }}\n"),
             orders => format!("  meta {{\n{}  }}\n", assignments(orders, "    ")),
@@ -315,7 +321,8 @@ impl Project {
     }
 
     fn template(&mut self, entry: &Entry, path: String, parts: &[Part]) -> String {
-        let (mut text, mut members) = (String::new(), Vec::new());
+        let mut text = String::new();
+        let mut members = Vec::new();
         for part in parts {
             match part {
                 Part::Plain(plain) => text += &template_text(plain),
@@ -405,7 +412,7 @@ mod tests {
             "file:",
         ];
         let found = ids.map(|id| finding(id, json!({}), vec![Part::Plain(id.into())]));
-        let paths = Vec::from_iter(Project::new(found.into(), false).unwrap().files.into_keys());
+        let paths: Vec<_> = Project::new(found.into(), false).unwrap().files.into_keys().collect();
         assert_eq!(
             paths,
             ["_", "__", "___x", "_git", "a_x", "x", "x_test_hcl"]

@@ -107,7 +107,8 @@ fn parts(text: &str, reveal: bool) -> Vec<Part> {
         first.1 = if overlaps { first.1.max(later.1) } else { first.1 };
         overlaps
     });
-    let (mut parts, mut done) = (Vec::new(), 0);
+    let mut parts = Vec::new();
+    let mut done = 0;
     for (start, end, name) in spans {
         let secret = Secret { name: name.into(), value: reveal.then(|| text[start..end].into()) };
         parts.extend([Part::Plain(text[done..start].into()), Part::Secret(secret)]);
@@ -140,7 +141,8 @@ fn has_secret(value: &serde_json::Value) -> bool {
     let json = value.to_string();
     // The data of a public key can end in `pw=`.
     let words = json.split(['"', ',', '[', ']', ' ']).filter(|word| !word.starts_with("AAAA"));
-    PRIVATE_KEY.is_match(&json) || parts(&Vec::from_iter(words).join(" "), false).len() > 1
+    PRIVATE_KEY.is_match(&json)
+        || parts(&words.into_iter().collect::<Vec<_>>().join(" "), false).len() > 1
 }
 
 #[cfg(test)]
@@ -206,7 +208,7 @@ mod tests {
                 Part::Plain(text) => text,
                 Part::Secret(secret) => secret.value.unwrap().as_str().unwrap().to_owned(),
             };
-            assert_eq!(String::from_iter(parts(text, true).into_iter().map(value)), text);
+            assert_eq!(parts(text, true).into_iter().map(value).collect::<String>(), text);
         }
     }
 

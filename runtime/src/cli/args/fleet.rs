@@ -237,7 +237,8 @@ pub struct FleetPublishArgs {
 impl FleetPublishArgs {
     pub fn inputs(&self, hosts: &Path) -> InputOptions {
         let hosts = Some(hosts.to_owned());
-        let (variables, variable_files) = (self.variables.clone(), self.variable_files.clone());
+        let variables = self.variables.clone();
+        let variable_files = self.variable_files.clone();
         InputOptions { variables, variable_files, hosts, ..InputOptions::default() }
     }
 }

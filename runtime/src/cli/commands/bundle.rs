@@ -39,7 +39,8 @@ pub(super) fn push(
         description,
         &push_options(&args.signing, &key),
         |options| {
-            (options.allow_older, options.allow_removals) = (args.allow_older, args.allow_removals);
+            options.allow_older = args.allow_older;
+            options.allow_removals = args.allow_removals;
         },
     )?;
     Ok(CommandResult { remark: dropped_warnings(&dropped), ..answer("pushed", &assignment) })
@@ -78,8 +79,8 @@ pub(super) fn pull(
         return Err(DistributionError::refused(message).into());
     }
     let mut result = answer("verified", &assignment);
-    let (channel, numbered) =
-        (args.address.channel(), format!("{}-{}", assignment.channel, assignment.number));
+    let channel = args.address.channel();
+    let numbered = format!("{}-{}", assignment.channel, assignment.number);
     match assignment.check_expiry() {
         // Whoever names the number wants an earlier release.
         Err(error) if channel == numbered => result.remark = format!("warning: {error}\n"),
@@ -102,7 +103,7 @@ pub(super) fn pull(
                 bundle.digest.hex().starts_with(start.trim_start_matches("sha256:"))
             })
     };
-    let selected = Vec::from_iter(assignment.bundles.iter().filter(is_selected));
+    let selected: Vec<_> = assignment.bundles.iter().filter(is_selected).collect();
     match selected
         .first()
         .filter(|first| selected.iter().all(|bundle| bundle.digest == first.digest))
@@ -127,7 +128,7 @@ fn bundle_lines(assignment: &Assignment) -> String {
     let row = |bundle: &AssignedBundle| {
         vec![bundle.owner.to_string(), bundle.digest.short(), format!("for {}", bundle.nodes())]
     };
-    table(&Vec::from_iter(assignment.bundles.iter().map(row)), "  ")
+    table(&assignment.bundles.iter().map(row).collect::<Vec<_>>(), "  ")
         .into_iter()
         .map(|line| line + "\n")
         .collect()

@@ -28,12 +28,13 @@ pub(super) fn run(
         let explained = preparation.explain(expression)?;
         let origins = explained.origins.iter().map(|origin| format!("  # {}", line(origin)));
         let lines = block(&format!("{:#}", explained.value)).into_iter().chain(origins);
-        output.text(&String::from_iter(lines.map(|line| line + "\n")));
+        output.text(&lines.map(|line| line + "\n").collect::<String>());
         values.push(json!({ "expression": expression, "value": explained.value, "origins": explained.origins }));
         Ok::<_, CommandError>(())
     };
     args.expressions.iter().try_for_each(|expression| evaluate(expression))?;
-    let (is_interactive, mut exit) = (std::io::stdin().is_terminal(), Exit::Done);
+    let is_interactive = std::io::stdin().is_terminal();
+    let mut exit = Exit::Done;
     while args.expressions.is_empty() {
         output.remark(if is_interactive { "> " } else { "" });
         let mut typed = String::new();

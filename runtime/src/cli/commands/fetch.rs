@@ -21,7 +21,8 @@ pub(super) fn run(
 ) -> Result<CommandResult, CommandError> {
     let request = context::validate_request(&args.manifest, &args.options, environment)?;
     let fetched = runtime_controller::fetch(&request, args.update)?;
-    let (mut text, mut roles) = (String::new(), Vec::new());
+    let mut text = String::new();
+    let mut roles = Vec::new();
     for one in &fetched {
         let commit: String = one.commit.chars().take(12).collect();
         let word = if one.is_new { "fetched  " } else { "unchanged" };
@@ -38,7 +39,7 @@ pub(super) fn run(
         ModuleFetchOptions { client: &client, update: args.update, accepted: &args.accepted };
     let modules = runtime_controller::fetch_modules(&request, &options)?;
     text.extend(modules.iter().map(|module| describe_module(module, options.refuses(module))));
-    let refused = Vec::from_iter(modules.iter().filter(|module| options.refuses(module)));
+    let refused: Vec<_> = modules.iter().filter(|module| options.refuses(module)).collect();
     if !refused.is_empty() {
         output.text(&text);
         let reasons = refused.iter().map(|change| {
@@ -49,16 +50,17 @@ pub(super) fn run(
                 change.concerns().join(", and ")
             )
         });
-        let options =
-            String::from_iter(refused.iter().map(|change| format!(" --accept {}", change.name)));
-        let error = DistributionError::refused(Vec::from_iter(reasons).join("\n"));
+        let options: String =
+            refused.iter().map(|change| format!(" --accept {}", change.name)).collect();
+        let error = DistributionError::refused(reasons.into_iter().collect::<Vec<_>>().join("\n"));
         return Err(error
             .with_hint(format!("no module is upgraded; to take it, add `{}`", options.trim()))
             .into());
     }
-    let modules = Vec::from_iter(modules.iter().map(
-        |module| json!({ "name": module.name, "locked": module.locked, "new": module.is_new }),
-    ));
+    let modules: Vec<_> = modules
+        .iter()
+        .map(|module| json!({ "name": module.name, "locked": module.locked, "new": module.is_new }))
+        .collect();
     let mut downloads = Vec::new();
     for one in runtime_controller::pin(&request, args.update, output.download_bar())? {
         let word = if one.is_new { "pinned   " } else { "unchanged" };
@@ -99,5 +101,5 @@ fn describe_module(module: &FetchedModule, is_refused: bool) -> String {
         .differences()
         .into_iter()
         .map(|difference| format!("           {}\n", line(&difference)));
-    format!("{word}  {name}  {summary}\n{}", String::from_iter(details))
+    format!("{word}  {name}  {summary}\n{}", details.into_iter().collect::<String>())
 }

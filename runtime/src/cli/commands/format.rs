@@ -38,7 +38,9 @@ pub(super) fn run(args: &FormatArgs) -> Result<CommandResult, CommandError> {
         runtime_controller::Project::around(Path::new(".")).check_named(path)?;
         collect_manifests(path, 0, &mut paths)?;
     }
-    let (mut changed, mut errors, mut sources) = (Vec::new(), Vec::new(), SourceTexts::default());
+    let mut changed = Vec::new();
+    let mut errors = Vec::new();
+    let mut sources = SourceTexts::default();
     for path in paths {
         let text = read(&path)?;
         let source = Arc::new(SourceText::new(&path.display().to_string(), text.clone()));

@@ -42,7 +42,7 @@ fn groups() -> [(&'static str, &'static str, Pages); 4] {
         let page = |file: &'static include_dir::File<'_>| {
             Some((file.path().file_stem()?.to_str()?, file.contents_utf8()?))
         };
-        Vec::from_iter(directory.files().filter_map(page).filter(|(name, _)| *name != "README"))
+        directory.files().filter_map(page).filter(|(name, _)| *name != "README").collect::<Vec<_>>()
     };
     [
         ("Guides", "guide", GUIDES.to_vec()),
@@ -69,7 +69,7 @@ fn index(width: usize, strong: Style) -> String {
     let mut text =
         "`runtime help NAME` shows a page. `runtime --help` lists the commands.\n".to_owned();
     for (heading, _, pages) in groups() {
-        let names = Vec::from_iter(pages.iter().map(|(name, _)| *name)).join(", ");
+        let names = pages.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
         text += &format!(
             "\n{strong}{heading}:{strong:#}\n{}\n",
             fill(&format!("  {names}"), width, "  ")
@@ -111,7 +111,8 @@ fn unknown_page(name: &str) -> CommandError {
 
 /// Turns the Markdown of our pages into text. Each row of a table becomes a paragraph below its first cell.
 fn render(markdown: &str, width: usize, strong: Style) -> String {
-    let (mut blocks, mut is_in_code) = (Vec::<String>::new(), false);
+    let mut blocks = Vec::<String>::new();
+    let mut is_in_code = false;
     let mut continues = false;
     let mut lines = markdown.lines().filter(|line| !line.starts_with("<!--")).peekable();
     while let Some(line) = lines.next() {
@@ -164,7 +165,8 @@ fn render(markdown: &str, width: usize, strong: Style) -> String {
 /// Replaces `[text](target)` with its text, and the name of its page if the text lacks that name.
 fn without_links(line: &str) -> String {
     let link = line.find("](").and_then(|middle| {
-        let (start, end) = (line[..middle].rfind('[')?, middle + line[middle..].find(')')?);
+        let start = line[..middle].rfind('[')?;
+        let end = middle + line[middle..].find(')')?;
         Some((&line[..start], &line[start + 1..middle], &line[middle + 2..end], &line[end + 1..]))
     });
     let Some((before, text, target, after)) = link else { return line.to_owned() };

@@ -28,14 +28,14 @@ pub(super) fn init(args: &InitArgs) -> Result<CommandResult, CommandError> {
     // A new repository often has this file already.
     let keeps_ignore_file = exists(&args.directory.join(IGNORE_FILE));
     let files = PROJECT.iter().filter(|(name, _)| !(keeps_ignore_file && *name == IGNORE_FILE));
-    let mut files = Vec::from_iter(files.copied());
+    let mut files: Vec<_> = files.copied().collect();
     let manifest =
         files[0].1.replace("\"site\"", &format!("\"{}\"", project_name(&args.directory)));
     files[0].1 = &manifest;
     let paths = write_new(&args.directory, &files)?;
-    let mut text = String::from_iter(paths.iter().map(|path| format!("wrote {path}\n")));
+    let mut text: String = paths.iter().map(|path| format!("wrote {path}\n")).collect();
     if keeps_ignore_file {
-        let patterns = Vec::from_iter(IGNORED.lines().filter(|line| !line.starts_with('#')));
+        let patterns: Vec<_> = IGNORED.lines().filter(|line| !line.starts_with('#')).collect();
         text += &format!("kept .gitignore; add these patterns to it: {}\n", patterns.join(" "));
     }
     text += "next: put the address of your server into hosts.hcl, and run `runtime plan --on all` in that directory\n";
@@ -51,7 +51,7 @@ pub(super) fn project_name(directory: &Path) -> String {
         .split(|c: char| !c.is_ascii_alphanumeric())
         .filter(|word| (1..=30).contains(&word.len()));
     let digits = format!("{:06x}", RandomState::new().hash_one(()) >> 40);
-    Vec::from_iter(words.take(3).chain([digits.as_str()])).join("-")
+    words.take(3).chain([digits.as_str()]).collect::<Vec<_>>().join("-")
 }
 
 pub(super) fn list_roles() -> CommandResult {

@@ -53,8 +53,8 @@ fn discover(
     }
     let estate =
         Estate::open(inventory, &options.connection.login(environment), environment, output)?;
-    let arguments =
-        Vec::from_iter(["discover".to_owned(), question].into_iter().chain(node.arguments()));
+    let arguments: Vec<_> =
+        ["discover".to_owned(), question].into_iter().chain(node.arguments()).collect();
     let answers = map_parallel(&hosts, options.batch.unwrap_or(PARALLEL_HOSTS), |host| {
         let (end, stdout) =
             estate.connect(host, Login::MayShare)?.output(invocation(&arguments), QUERY_TIMEOUT)?;
@@ -96,7 +96,9 @@ pub(super) fn unmanaged(
         environment,
         output,
     )?;
-    let (mut text, mut remark, mut exits) = (String::new(), String::new(), Vec::new());
+    let mut text = String::new();
+    let mut remark = String::new();
+    let mut exits = Vec::new();
     for (host, answer) in &answers {
         let found = match answer {
             Ok(discovery) => &discovery.findings,
@@ -124,7 +126,8 @@ pub(super) fn unmanaged(
         exits.push((host, Some(exit)));
     }
     if args.accept {
-        let (path, content) = (&args.baseline, format!("{:#}\n", json!(baselines)));
+        let path = &args.baseline;
+        let content = format!("{:#}\n", json!(baselines));
         private_directory::replace(path, content.as_bytes(), 0o644, Durability::Synced)
             .map_err(|source| CommandError::Write { path: path.clone(), source })?;
         remark += &format!("these findings are now accepted in {}\n", path.display());
@@ -166,7 +169,7 @@ pub(super) fn export(
         .iter()
         .filter_map(|finding| Some(format!("{}: {}", finding.id, finding.note.as_ref()?)));
     let exit = if found.gaps.is_empty() { Exit::Done } else { Exit::NotConverged };
-    let mut lacking = Vec::from_iter(notes.chain(found.gaps).map(|note| line(&note)));
+    let mut lacking: Vec<_> = notes.chain(found.gaps).map(|note| line(&note)).collect();
     let project = Project::new(found.items, args.out.is_none()).map_err(|id| {
         ErrorKind::BadData
             .error(format!("the host has sent an invalid declaration of `{}`", line(&id)))
@@ -181,7 +184,7 @@ pub(super) fn export(
             ));
         }
         let remark =
-            String::from_iter(lacking.iter().map(|note| format!("not exported: {note}\n")))
+            lacking.iter().map(|note| format!("not exported: {note}\n")).collect::<String>()
                 + REVIEW;
         return Ok(CommandResult {
             remark,
@@ -194,8 +197,9 @@ pub(super) fn export(
     lacking.push("data, such as that in /home, /var/lib and /etc/letsencrypt".to_owned());
     let notes =
         lacking.iter().fold("Not exported:\n".to_owned(), |all, note| format!("{all}  {note}\n"));
-    let comment = String::from_iter(notes.lines().map(|line| format!("# {line}\n")));
-    let (name, site) = (super::project::project_name(directory), directory.join("site.hcl"));
+    let comment: String = notes.lines().map(|line| format!("# {line}\n")).collect();
+    let name = super::project::project_name(directory);
+    let site = directory.join("site.hcl");
     for (path, content) in &project.files {
         scaffold::write_file(&directory.join(path), content)?;
     }

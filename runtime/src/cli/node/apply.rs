@@ -48,8 +48,8 @@ pub(super) fn run(
     let mut request = request(&args.run, mode, environment, output)?;
     request.state_dir =
         scratch.as_ref().map_or(request.state_dir, |scratch| scratch.path().join("state"));
-    (request.walk.health_only, request.walk.checks_other_manifests) =
-        (args.health_only, args.after_reboot);
+    request.walk.health_only = args.health_only;
+    request.walk.checks_other_manifests = args.after_reboot;
     request.builds_image = args.build_image;
     request.approved = args.plan.as_deref().map(runtime_node::read_plan).transpose()?;
     if let Some(plan) = &request.approved {
@@ -260,9 +260,10 @@ pub(super) fn report(
     let view = output.report_style();
     let interrupted = signals.as_ref().and_then(Interruptions::exit);
     let exit = interrupted.unwrap_or_else(|| Exit::of_report(&report, args.detailed_exitcode));
-    let text = match as_markdown {
-        true => markdown::of_report(&report),
-        false => live.without_shown(runtime_report::render(&report, &view)),
+    let text = if as_markdown {
+        markdown::of_report(&report)
+    } else {
+        live.without_shown(runtime_report::render(&report, &view))
     };
     let mut result = CommandResult::data(text, runtime_report::conclusion(&report));
     if !environment.is_root && args.node.state.root.is_none() && exit == Exit::Failed {

@@ -29,7 +29,8 @@ pub(super) fn run(
 }
 
 fn command_result(request: &DisownRequest, summary: &DisownSummary) -> CommandResult {
-    let (owner, disowned) = (&request.owner, &summary.disowned);
+    let owner = &request.owner;
+    let disowned = &summary.disowned;
     let lapsed = |owed: &OpenObligation| json!({ "subscriber": owed.subscriber, "because_of": owed.because_of });
     let data = json!({
         "run": summary.run,

@@ -102,10 +102,8 @@ pub(in crate::cli) fn run(
         state_dir: STATE_DIRECTORY.into(),
         ..CopyRequest::plain((&args.options).into(), environment)?
     };
-    let (copy, secret) = (
-        NodeCopy::start(&request)?,
-        format!("marked{}", runtime_controller::remote::random_run_id()),
-    );
+    let copy = NodeCopy::start(&request)?;
+    let secret = format!("marked{}", runtime_controller::remote::random_run_id());
     let mut component = File::from(
         memfd_create("module", MemfdFlags::CLOEXEC)
             .map_err(|error| CommandError::Output(error.into()))?,
@@ -121,8 +119,8 @@ pub(in crate::cli) fn run(
         facts: TargetFacts::Given(copy.facts()?),
         ..context::run_inputs_request(&run, environment)?
     };
-    let (rule, (compiled, used_requests, leaks)) =
-        (policy_rule(&digest, &description), Default::default());
+    let rule = policy_rule(&digest, &description);
+    let (compiled, used_requests, leaks) = Default::default();
     Trial {
         file: &file,
         input,
@@ -172,8 +170,8 @@ impl Testbed for Trial<'_> {
         if std::mem::replace(&mut self.is_copy_used, true) {
             self.copy = NodeCopy::start(&self.request)?;
         }
-        let (catalog, copy) =
-            (&self.compile(&step_manifest(&self.file.steps[0], None))?, &self.copy);
+        let catalog = &self.compile(&step_manifest(&self.file.steps[0], None))?;
+        let copy = &self.copy;
         repositories::open(copy)?;
         imitate::prepare(copy, catalog, Default::default())?;
         copy.configure(|settings| settings.logs_requests = true)?;
@@ -233,7 +231,7 @@ impl Testbed for Trial<'_> {
         let paths = claims
             .filter(|claim| claim.domain == PATH)
             .map(|claim| claim.key.display().trim_end_matches("/**").to_owned());
-        Vec::from_iter(BTreeSet::from_iter(paths.chain(["/etc".to_owned()])))
+        paths.chain(["/etc".to_owned()]).collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>()
     }
 }
 
@@ -414,7 +412,7 @@ impl Trial<'_> {
         };
         let files = written::list(&self.copy.machine);
         let existing = files.iter().filter(|(_, file)| !file.is_deleted);
-        let names = String::from_iter(existing.map(|(path, _)| format!("{}\0", path.display())));
+        let names: String = existing.map(|(path, _)| format!("{}\0", path.display())).collect();
         let found = self.copy.script(SEARCH_SCRIPT, &[&self.secret], &names)?.stdout;
         self.leaks.extend(
             found.lines().filter(|line| !is_named(Path::new(line))).map(|line| format!("`{line}`")),

@@ -70,7 +70,7 @@ pub(super) fn run(
         });
     }
     let output = if args.sensitive { String::new() } else { end.output };
-    let lines = |lines: Vec<String>| String::from_iter(lines.into_iter().map(|line| line + "\n"));
+    let lines = |lines: Vec<String>| lines.into_iter().map(|line| line + "\n").collect::<String>();
     let remark = end.failure.iter().flat_map(|reason| paragraph("error:", reason, "  "));
     let shown = lines(block(&output.replace('\t', "    ")));
     // Standard output of a stream belongs to the command alone.
@@ -119,7 +119,8 @@ fn run_as_resource(
     let mut manifest = context::compile_here_request(&run, environment)?;
     manifest.unsaved = Arc::new([(subject, MANIFEST.to_owned())].into());
     let mut request = context::run_request(&run, RunMode::Apply, environment)?;
-    (request.bundle, request.passes_stdout) = (None, streams);
+    request.bundle = None;
+    request.passes_stdout = streams;
     request.manifest = Some(Arc::new(LocalManifest::new(manifest, OutputOptions::default())));
     let _signals = Interruptions::forward_to(&request.interrupt).map_err(NodeError::Thread)?;
     let silent = CommandOutput::of_process(OutputOptions::default());
@@ -129,5 +130,9 @@ fn run_as_resource(
         None => cause.message,
     });
     let log = report.resources.into_iter().flat_map(|resource| resource.log);
-    Ok(ProgramEnd { output: Vec::from_iter(log).join("\n"), is_cut: false, failure })
+    Ok(ProgramEnd {
+        output: log.into_iter().collect::<Vec<_>>().join("\n"),
+        is_cut: false,
+        failure,
+    })
 }

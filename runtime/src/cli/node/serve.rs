@@ -45,7 +45,9 @@ const MAX_STDERR_BYTES: u64 = 64 << 10;
 type RunningCommand = Mutex<Option<Pid>>;
 
 pub(super) fn run(environment: &Environment) -> Result<CommandResult, CommandError> {
-    let (mut stdin, mut bundle, running) = (io::stdin().lock(), None, RunningCommand::default());
+    let mut stdin = io::stdin().lock();
+    let mut bundle = None;
+    let running = RunningCommand::default();
     send(&Reply::Done);
     thread::scope(|scope| {
         let mut line = String::new();
@@ -126,7 +128,8 @@ fn send(reply: &Reply) {
 
 /// Sends each line with a prefix. Lines that are there already go out together.
 fn send_lines(prefix: u8, lines: impl io::Read) -> io::Result<()> {
-    let (mut lines, mut pending) = (BufReader::with_capacity(64 << 10, lines), Vec::new());
+    let mut lines = BufReader::with_capacity(64 << 10, lines);
+    let mut pending = Vec::new();
     while !lines.fill_buf()?.is_empty() {
         pending.push(prefix);
         lines.read_until(b'\n', &mut pending)?;

@@ -33,9 +33,10 @@ pub(super) fn run(
         })?;
         record_resources(&plan.report);
         return Ok(CommandResult::data(
-            match args.markdown {
-                true => markdown::of_report(&plan.report),
-                false => runtime_report::render(&plan.report, &report_style),
+            if args.markdown {
+                markdown::of_report(&plan.report)
+            } else {
+                runtime_report::render(&plan.report, &report_style)
             },
             json!({ "run": null, "plan": runtime_report::conclusion(&plan.report) }),
         ));

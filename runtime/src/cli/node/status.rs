@@ -29,7 +29,8 @@ pub(super) fn run(
         reboot,
         rollbacks,
     };
-    let (exit, data) = (status::exit(&found), serde_json::json!(found));
+    let exit = status::exit(&found);
+    let data = serde_json::json!(found);
     Ok(CommandResult {
         exit,
         ..CommandResult::data(status::render(&[("localhost", Ok(found))]), data)

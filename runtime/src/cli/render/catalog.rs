@@ -72,8 +72,8 @@ fn header_rows(bundle: &BundleDigest, catalog: &Catalog) -> Vec<Vec<String>> {
 fn provider_rows(catalog: &Catalog) -> Vec<Vec<String>> {
     let of_type = catalog.providers.iter().flat_map(|(type_name, known)| {
         known.iter().map(move |(name, module)| {
-            let (component, schema) =
-                (module.component.to_string(), format!("schema {}", module.schema_version));
+            let component = module.component.to_string();
+            let schema = format!("schema {}", module.schema_version);
             vec![format!("{name} of {type_name}"), component, schema]
         })
     });

@@ -389,7 +389,8 @@ mod tests {
         hostile.summary = "\u{1b}[2J".to_owned();
         hostile.attributes[0].doc = "\u{1b}".to_owned();
         let attributes = vec![hostile.attributes[0].clone()];
-        let (name, doc) = ("\u{1b}[1m".to_owned(), "\u{9b}".to_owned());
+        let name = "\u{1b}[1m".to_owned();
+        let doc = "\u{9b}".to_owned();
         hostile.outputs = vec![Output {
             name: name.clone(),
             output_type: AttributeType::Any,

@@ -86,10 +86,8 @@ fn cause(run: &RunOnRecord) -> Option<FailureCause> {
             .find(|entry| entry.event == JournalEvent::RunEnded)?
             .detail
             .as_deref()?;
-        let (message, hint) = (
-            one_line(why),
-            (ending == RunEnding::Unresolved).then(|| "run `runtime recover`".to_owned()),
-        );
+        let message = one_line(why);
+        let hint = (ending == RunEnding::Unresolved).then(|| "run `runtime recover`".to_owned());
         Some(FailureCause { message, hint })
     })
 }

@@ -52,9 +52,10 @@ fn run(input: &[u8]) {
     let _ = bundle.catalog();
     let components: Vec<(ComponentDigest, &[u8])> =
         components.iter().map(|(digest, bytes)| (*digest, bytes.as_slice())).collect();
-    let layers: Vec<Option<SecretLayer>> = match bundle.secrets().is_empty() {
-        true => vec![None],
-        false => salts(input).map(|salt| SecretLayer::new(bundle.secrets(), salt)).collect(),
+    let layers: Vec<Option<SecretLayer>> = if bundle.secrets().is_empty() {
+        vec![None]
+    } else {
+        salts(input).map(|salt| SecretLayer::new(bundle.secrets(), salt)).collect()
     };
     let catalog = bundle.catalog_bytes().expect("verified content is readable");
     let again =

@@ -219,12 +219,12 @@ fn check_path(path: &str) -> DefinitionResult<()> {
     let is_good = path.starts_with("/srv/")
         && !path.contains("//")
         && !path.contains(|c: char| c.is_control() || c == '.');
-    match is_good && path.len() < 200 && !path.ends_with('/') {
-        true => Ok(()),
-        false if has(Flaw::CompileQuotes) => {
-            Err(Diagnostic::at("path", format!("`{path}` is not beneath `/srv`")).into())
-        }
-        false => Err(Diagnostic::at("path", "the path is not beneath `/srv`").into()),
+    if is_good && path.len() < 200 && !path.ends_with('/') {
+        Ok(())
+    } else if has(Flaw::CompileQuotes) {
+        Err(Diagnostic::at("path", format!("`{path}` is not beneath `/srv`")).into())
+    } else {
+        Err(Diagnostic::at("path", "the path is not beneath `/srv`").into())
     }
 }
 

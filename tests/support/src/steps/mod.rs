@@ -238,9 +238,12 @@ mod root_tests {
     fn delayed_step_does_not_block_others() {
         let (directory, directories) = scratch();
         let since = Instant::now();
-        let hold = |step: &SyscallStep| match step.path.ends_with("slow") {
-            true => Verdict::Hold(Duration::from_millis(200)),
-            false => Verdict::Go,
+        let hold = |step: &SyscallStep| {
+            if step.path.ends_with("slow") {
+                Verdict::Hold(Duration::from_millis(200))
+            } else {
+                Verdict::Go
+            }
         };
         let watched = watch(
             &mut shell(directory.path(), "mkdir slow & sleep 0.05; mkdir quick; wait"),

@@ -39,9 +39,8 @@ const NEW_NAMESPACES: libc::c_int = libc::CLONE_NEWNS
 /// Returns rules for the calls that create namespaces or mounts. In a new user namespace, the program could mount.
 fn namespace_rules() -> Rules {
     let bits = (0..32).map(|bit| 1 << bit).filter(|bit| NEW_NAMESPACES as u64 & bit != 0);
-    let rules = Vec::from_iter(
-        bits.flat_map(|bit| rule_matching_all(&[(0, SeccompCmpOp::MaskedEq(bit), bit)])),
-    );
+    let rules: Vec<_> =
+        bits.flat_map(|bit| rule_matching_all(&[(0, SeccompCmpOp::MaskedEq(bit), bit)])).collect();
     [(libc::SYS_clone, rules.clone()), (libc::SYS_unshare, rules), (libc::SYS_mount, vec![])].into()
 }
 

@@ -165,8 +165,8 @@ impl Listener {
             | (libc::AF_INET | libc::AF_INET6, libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => {}
             _ => return self.note(BLOCKED_NETWORK).and(Err(Errno::ACCESS)),
         }
-        let (domain, kind) =
-            (AddressFamily::from_raw(domain as u16), SocketType::from_raw(kind as u32));
+        let domain = AddressFamily::from_raw(domain as u16);
+        let kind = SocketType::from_raw(kind as u32);
         pass_descriptor(calls, call, &socket_with(domain, kind, flags, None)?, flags).map(Some)
     }
 
@@ -368,7 +368,8 @@ mod tests {
             .join()
             .unwrap()
             .unwrap();
-            let (network, blocked) = (PrivateNetwork::new(&[]).unwrap().into(), Arc::default());
+            let network = PrivateNetwork::new(&[]).unwrap().into();
+            let blocked = Arc::default();
             let listener = Listener {
                 lookups: None,
                 sockets: Vec::new(),

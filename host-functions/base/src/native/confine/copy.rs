@@ -216,7 +216,8 @@ fn layers(root: &Path, view: &PrivateCopy, table: &[u8]) -> Vec<(PathBuf, Layer)
 fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<Vec<PathBuf>> {
     // The stage hides the node's `/dev`, so everything is cloned before.
     let devices = DEVICES.map(|name| clone_mount(open_path(Path::new("/dev").join(name))?));
-    let (node, mut trees) = (Root::open(root).map_err(io::Error::other)?, Vec::new());
+    let node = Root::open(root).map_err(io::Error::other)?;
+    let mut trees = Vec::new();
     for (path, layer) in layers(root, view, table) {
         match open_in(&node, path.as_os_str().as_bytes()).and_then(|file| Ok((fstat(&file)?, file)))
         {
@@ -234,7 +235,8 @@ fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<Vec<Pat
     }
     mounts::mount_tmpfs(Path::new(STAGE), HARMLESS, STAGE_OPTIONS)?;
     stage_devices(devices)?;
-    let (mut copy, mut without_overlay) = (None, Vec::new());
+    let mut copy = None;
+    let mut without_overlay = Vec::new();
     for (number, (path, layer, kind, tree)) in trees.into_iter().enumerate() {
         let (tree, flags) = match (layer, kind) {
             (Layer::Direct(flags), _) => (tree, flags),
@@ -394,11 +396,12 @@ mod tests {
                 Layer::Direct(HARMLESS) => format!("{} written", path.display()),
                 Layer::Direct(_) => format!("{} direct", path.display()),
             };
-            Vec::from_iter(layers.map(name)).join(", ")
+            layers.map(name).collect::<Vec<_>>().join(", ")
         };
         assert_eq!(listed("/", &PrivateCopy::default()), "/, /srv, /sys direct, /srv/data x");
         assert_eq!(listed("/srv", &PrivateCopy::default()), "/, /data x");
-        let (writable, visible) = (Some(vec!["/srv".into()]), Some(Vec::new()));
+        let writable = Some(vec!["/srv".into()]);
+        let visible = Some(Vec::new());
         assert_eq!(
             listed("/", &PrivateCopy { writable, visible, ..PrivateCopy::default() }),
             "/ ro, /srv ro, /tmp, /srv written, /srv/data x ro, /var/tmp"

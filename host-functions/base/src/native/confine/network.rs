@@ -104,7 +104,8 @@ impl PrivateNetwork {
         if Arc::strong_count(&self.open_connections) > MAX_CONNECTIONS {
             return Some(Err(Errno::MFILE));
         }
-        let (relay, open) = (Arc::clone(self), Arc::clone(&self.open_connections));
+        let relay = Arc::clone(self);
+        let open = Arc::clone(&self.open_connections);
         let (sender, receiver) = mpsc::channel();
         let spawned = std::thread::Builder::new().spawn(move || {
             let (listener, _, addresses) = &relay.listeners[index];

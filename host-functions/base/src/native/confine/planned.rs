@@ -92,7 +92,8 @@ fn make_object(copy: &Root, object: &PlannedObject) -> io::Result<()> {
         }
     }
     let made = open_child(&parent, name)?;
-    let (owner, group) = (object.owner.map(Uid::from_raw), object.group.map(Gid::from_raw));
+    let owner = object.owner.map(Uid::from_raw);
+    let group = object.group.map(Gid::from_raw);
     chownat(&made, "", owner, group, AtFlags::EMPTY_PATH)?;
     if let (Some(mode), PlannedKind::Directory | PlannedKind::File(_)) = (object.mode, &object.kind)
     {

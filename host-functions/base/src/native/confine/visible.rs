@@ -34,7 +34,7 @@ pub(super) fn select(copy: &Root, patterns: &[String], is_read_only: bool) -> io
         own_mount(&stage.join(&directory[1..]), 0o1777)?;
     }
     for pattern in patterns {
-        match Vec::from_iter(pattern.split('/').filter(|part| !part.is_empty()))[..] {
+        match pattern.split('/').filter(|part| !part.is_empty()).collect::<Vec<_>>()[..] {
             ["**"] => [&["*"][..], &["*", "**"]]
                 .iter()
                 .try_for_each(|parts| show(copy.fd(), &root, parts))?,

@@ -104,8 +104,8 @@ impl<'a> OpenWatch<'a> {
     }
 
     fn new(view: &'a PrivateCopy, queue: Arc<Fanotify>) -> Option<Self> {
-        let (known_secret_files, denies) =
-            (view.known_secret_files.as_deref()?, view.visible.is_some());
+        let known_secret_files = view.known_secret_files.as_deref()?;
+        let denies = view.visible.is_some();
         let event = if denies { MaskFlags::FAN_OPEN_PERM } else { MaskFlags::FAN_OPEN };
         let mut is_complete = true;
         for mount in mount_table::topmost(&mount_list().ok()?) {
@@ -125,8 +125,9 @@ impl<'a> OpenWatch<'a> {
         if !self.denies {
             return;
         }
-        let (queue, known, has_denied) =
-            (Arc::clone(&self.queue), self.known(), Arc::clone(&self.has_denied));
+        let queue = Arc::clone(&self.queue);
+        let known = self.known();
+        let has_denied = Arc::clone(&self.has_denied);
         std::thread::spawn(move || {
             loop {
                 // The kernel denies an opening whose event it cannot deliver.

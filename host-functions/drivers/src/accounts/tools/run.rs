@@ -60,10 +60,7 @@ pub(super) fn step(
     let mut command = command(root, &path)?;
     command.args(applet).args(&step.arguments);
     let finished = run(command, step.tool, input.as_ref().map(|input| input.as_slice()), deadline)?;
-    match finished.status.success() {
-        true => Ok(()),
-        false => Err(failure(&finished, step)),
-    }
+    if finished.status.success() { Ok(()) } else { Err(failure(&finished, step)) }
 }
 
 /// Returns the output of a tool that changes nothing. Returns `None` if the tool fails or is not

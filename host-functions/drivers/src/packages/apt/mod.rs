@@ -181,10 +181,10 @@ impl Driver for Apt {
         let invocation = ToolInvocation::new(ToolMode::Read, APT_CACHE, &["madison", "--"])
             .and(upgrades.iter().map(|change| package_argument(&change.subject)));
         let listed = tools.run(&invocation)?.text().into_owned();
-        let rows = listed.lines().map(|line| Vec::from_iter(line.split('|').map(str::trim)));
-        let rows = Vec::from_iter(
-            rows.filter(|row| row.get(2).is_some_and(|source| source.contains("-security"))),
-        );
+        let rows = listed.lines().map(|line| line.split('|').map(str::trim).collect::<Vec<_>>());
+        let rows: Vec<_> = rows
+            .filter(|row| row.get(2).is_some_and(|source| source.contains("-security")))
+            .collect();
         upgrades.retain(|change| {
             let installed = table.find(PackageManager::Apt, &change.subject);
             rows.iter().any(|row| {
@@ -205,11 +205,14 @@ impl Driver for Apt {
         must_stay: &dyn Fn(&str) -> bool,
     ) -> Result<Vec<PackageChange>, HostCallError> {
         // apt keeps each package that the command names, with its dependencies.
-        let staying = Vec::from_iter(table.packages().filter(|package| {
-            package.automatic
-                && package.state == super::PackageState::Installed
-                && must_stay(&package.name)
-        }));
+        let staying: Vec<_> = table
+            .packages()
+            .filter(|package| {
+                package.automatic
+                    && package.state == super::PackageState::Installed
+                    && must_stay(&package.name)
+            })
+            .collect();
         let unneeded = |upgrades: &[PackageChange]| {
             let invocation = ToolInvocation::new(ToolMode::Read, APT_GET, &APT_GET_OPTIONS)
                 .and(["-s", "--auto-remove", "install", "--"])
@@ -217,8 +220,9 @@ impl Driver for Apt {
                     format!("{}:{}={}", package.name, package.architecture, package.version)
                 }))
                 .and(upgrades.iter().map(change_argument));
-            run_simulation(tools, invocation)
-                .map(|steps| Vec::from_iter(steps.into_iter().filter(|step| step.after.is_none())))
+            run_simulation(tools, invocation).map(|steps| {
+                steps.into_iter().filter(|step| step.after.is_none()).collect::<Vec<_>>()
+            })
         };
         let before = unneeded(&[])?;
         upgrades.retain(|upgrade| !before.iter().any(|step| step.name == upgrade.subject.name));

@@ -36,8 +36,9 @@ fn package(line: &str) -> Result<Option<Package>, HostCallError> {
         ("installed", _) => (PackageState::Partial, Some("reinstallation-required".to_owned())),
         (other, _) => (PackageState::Partial, Some(host_access::text::escape(other))),
     };
-    let (name, architecture, version) =
-        (name.to_owned(), architecture.to_owned(), version.to_owned());
+    let name = name.to_owned();
+    let architecture = architecture.to_owned();
+    let version = version.to_owned();
     Ok(Some(Package {
         name,
         architecture,
@@ -68,7 +69,8 @@ pub(super) fn automatic_packages(text: &str) -> BTreeMap<&str, Vec<&str>> {
 /// but it is not a repository.
 pub(super) fn policy(text: &str) -> BTreeMap<String, PackageOffer> {
     let mut offers: BTreeMap<String, PackageOffer> = BTreeMap::new();
-    let (mut package, mut version) = (String::new(), "");
+    let mut package = String::new();
+    let mut version = "";
     for line in text.lines() {
         if let Some(name) = line.strip_suffix(':')
             && !line.starts_with(' ')
@@ -100,12 +102,13 @@ pub(super) fn providers(text: &str, name: &str) -> Vec<String> {
     let lines = lines.take_while(|line| !line.starts_with("Package: "));
     let names =
         lines.filter_map(|line| line.split([' ', ':']).next()).filter(|name| !name.is_empty());
-    std::collections::BTreeSet::from_iter(names.map(str::to_owned)).into_iter().collect()
+    names.map(str::to_owned).collect::<std::collections::BTreeSet<_>>().into_iter().collect()
 }
 
 /// Parses the steps in the output of `apt-get -s`.
 pub(super) fn simulation(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
-    let (mut steps, mut configured) = (Vec::new(), Vec::new());
+    let mut steps = Vec::new();
+    let mut configured = Vec::new();
     for line in text.lines() {
         let Some((word, rest)) = line.split_once(' ') else { continue };
         match word {

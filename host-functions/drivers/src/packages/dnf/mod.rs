@@ -87,9 +87,10 @@ impl Driver for Dnf {
             return Err(finished.failure("dnf"));
         }
         let text = finished.text();
-        let names = Vec::from_iter(
-            text.lines().filter_map(|line| Some(line.split(' ').next()?.rsplit_once('.')?.0)),
-        );
+        let names: Vec<_> = text
+            .lines()
+            .filter_map(|line| Some(line.split(' ').next()?.rsplit_once('.')?.0))
+            .collect();
         upgrades.retain(|change| names.contains(&change.subject.name.as_str()));
         Ok(upgrades)
     }

@@ -211,8 +211,9 @@ impl NodeTools<'_> {
         tool: StartedTool,
         invocation: &ToolInvocation,
     ) -> Result<ToolOutput, HostCallError> {
-        let (name, process, gives_up) =
-            (invocation.name(), tool.child.id(), || self.interrupt.is_urgent());
+        let name = invocation.name();
+        let process = tool.child.id();
+        let gives_up = || self.interrupt.is_urgent();
         let at_deadline = match invocation.mode {
             ToolMode::Read => AtDeadline::KillGroup(Duration::ZERO),
             ToolMode::Fetch => AtDeadline::KillGroup(SIGTERM_GRACE),

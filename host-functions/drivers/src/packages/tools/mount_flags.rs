@@ -43,7 +43,8 @@ pub(super) fn make_read_only() -> Result<(), Errno> {
 
 fn remount_each() -> Result<(), Errno> {
     let list = rustix::fs::open(c"/proc/self/mountinfo", OFlags::CLOEXEC, Mode::empty())?;
-    let (mut buffer, mut filled) = ([0; MAX_LINE_BYTES], 0);
+    let mut buffer = [0; MAX_LINE_BYTES];
+    let mut filled = 0;
     while let count @ 1.. = rustix::io::read(&list, &mut buffer[filled..])? {
         filled += count;
         while let Some(end) = buffer[..filled].iter().position(|byte| *byte == b'\n') {
@@ -76,7 +77,8 @@ fn remount_listed(line: &mut [u8]) -> Result<(), Errno> {
 
 /// Replaces escapes such as `\040` with their byte, and the space at the end with NUL.
 fn unescape_in_place(field: &mut [u8]) -> Option<&CStr> {
-    let (mut from, mut to) = (0, 0);
+    let mut from = 0;
+    let mut to = 0;
     while from + 1 < field.len() {
         let octal = |digits: &[u8]| u8::from_str_radix(str::from_utf8(digits).ok()?, 8).ok();
         (field[to], from) = match field[from] {

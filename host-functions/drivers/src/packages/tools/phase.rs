@@ -48,5 +48,5 @@ fn last_words(file: &File) -> Option<String> {
         word.len() <= 40 && word.chars().all(|c| c.is_ascii_alphanumeric() || "+-._".contains(c))
     };
     let words = text.trim_end().lines().last()?.split_whitespace().take(3).take_while(is_plain);
-    Some(Vec::from_iter(words).join(" "))
+    Some(words.into_iter().collect::<Vec<_>>().join(" "))
 }

@@ -104,11 +104,9 @@ struct ScratchOverlay {
 
 impl ScratchOverlay {
     fn of(number: usize, directory: &str) -> std::io::Result<Self> {
-        let (layer, upper, work) = (
-            format!("/tmp/{number}"),
-            format!("/tmp/{number}/upper"),
-            format!("/tmp/{number}/work"),
-        );
+        let layer = format!("/tmp/{number}");
+        let upper = format!("/tmp/{number}/upper");
+        let work = format!("/tmp/{number}/work");
         let options = format!("lowerdir={directory},upperdir={upper},workdir={work}");
         let layers = [CString::new(layer)?, CString::new(upper)?, CString::new(work)?];
         Ok(Self { directory: CString::new(directory)?, layers, options: CString::new(options)? })

@@ -14,7 +14,8 @@ const PRERELEASE_SUFFIX_COUNT: usize = 4;
 
 /// Compares two versions.
 pub fn compare(left: &str, right: &str) -> Ordering {
-    let (left, right) = (Version::of(left), Version::of(right));
+    let left = Version::of(left);
+    let right = Version::of(right);
     compare_number_lists(&left.numbers, &right.numbers)
         .then_with(|| left.letter.cmp(&right.letter))
         .then_with(|| compare_suffixes(&left.suffixes, &right.suffixes))
@@ -66,11 +67,13 @@ impl<'v> Version<'v> {
         }
         if let Some(commit) = rest.strip_prefix(b"~") {
             let (commit, after) = split_while(commit, |byte| byte.is_ascii_hexdigit());
-            (version.commit, rest) = (Some(commit), after);
+            version.commit = Some(commit);
+            rest = after;
         }
         if let Some(revision) = rest.strip_prefix(b"-r") {
             let (revision, after) = split_digits(revision);
-            (version.revision, rest) = (Some(revision), after);
+            version.revision = Some(revision);
+            rest = after;
         }
         version.rest = rest;
         version
@@ -115,7 +118,8 @@ fn compare_suffixes(left: &[Suffix<'_>], right: &[Suffix<'_>]) -> Ordering {
         suffix.map_or(2 * PRERELEASE_SUFFIX_COUNT, |(rank, _)| 2 * rank + 1)
     };
     for at in 0..left.len().max(right.len()) {
-        let (left, right) = (left.get(at), right.get(at));
+        let left = left.get(at);
+        let right = right.get(at);
         let order = rank(left)
             .cmp(&rank(right))
             .then_with(|| compare_numbers(suffix_number(left), suffix_number(right)));

@@ -7,9 +7,10 @@ use super::{compare_numbers, split_epoch, split_while};
 
 /// Compares two versions.
 pub fn compare(left: &str, right: &str) -> Ordering {
-    let ((left_epoch, left), (right_epoch, right)) = (split_epoch(left), split_epoch(right));
-    let ((left, left_revision), (right, right_revision)) =
-        (split_revision(left), split_revision(right));
+    let (left_epoch, left) = split_epoch(left);
+    let (right_epoch, right) = split_epoch(right);
+    let (left, left_revision) = split_revision(left);
+    let (right, right_revision) = split_revision(right);
     compare_numbers(left_epoch, right_epoch)
         .then_with(|| compare_part(left, right))
         .then_with(|| compare_part(left_revision, right_revision))
@@ -26,20 +27,17 @@ fn split_revision(version: &[u8]) -> (&[u8], &[u8]) {
 /// Compares runs of non-digits by weight and runs of digits as numbers, in turn.
 fn compare_part(mut left: &[u8], mut right: &[u8]) -> Ordering {
     while !left.is_empty() || !right.is_empty() {
-        let ((left_text, left_rest), (right_text, right_rest)) = (
-            split_while(left, |byte| !byte.is_ascii_digit()),
-            split_while(right, |byte| !byte.is_ascii_digit()),
-        );
-        let ((left_number, left_rest), (right_number, right_rest)) = (
-            split_while(left_rest, |byte| byte.is_ascii_digit()),
-            split_while(right_rest, |byte| byte.is_ascii_digit()),
-        );
+        let (left_text, left_rest) = split_while(left, |byte| !byte.is_ascii_digit());
+        let (right_text, right_rest) = split_while(right, |byte| !byte.is_ascii_digit());
+        let (left_number, left_rest) = split_while(left_rest, |byte| byte.is_ascii_digit());
+        let (right_number, right_rest) = split_while(right_rest, |byte| byte.is_ascii_digit());
         let order = compare_non_digits(left_text, right_text)
             .then_with(|| compare_numbers(left_number, right_number));
         if order != Ordering::Equal {
             return order;
         }
-        (left, right) = (left_rest, right_rest);
+        left = left_rest;
+        right = right_rest;
     }
     Ordering::Equal
 }

@@ -18,7 +18,8 @@ fn split_while(text: &[u8], part: impl Fn(u8) -> bool) -> (&[u8], &[u8]) {
 
 /// Compares two runs of digits as numbers of any length.
 fn compare_numbers(left: &[u8], right: &[u8]) -> Ordering {
-    let (left, right) = (without_leading_zeros(left), without_leading_zeros(right));
+    let left = without_leading_zeros(left);
+    let right = without_leading_zeros(right);
     left.len().cmp(&right.len()).then_with(|| left.cmp(right))
 }
 

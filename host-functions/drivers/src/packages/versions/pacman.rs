@@ -22,9 +22,10 @@ fn compare_part(mut left: &[u8], mut right: &[u8]) -> Ordering {
     }
     let separator = |byte: u8| !byte.is_ascii_alphanumeric();
     while !left.is_empty() && !right.is_empty() {
-        let ((left_gap, left_rest), (right_gap, right_rest)) =
-            (split_while(left, separator), split_while(right, separator));
-        (left, right) = (left_rest, right_rest);
+        let (left_gap, left_rest) = split_while(left, separator);
+        let (right_gap, right_rest) = split_while(right, separator);
+        left = left_rest;
+        right = right_rest;
         if left.is_empty() || right.is_empty() {
             break;
         }

@@ -16,9 +16,10 @@ pub(super) fn compare_with(
     right: &str,
     compare_part: fn(&[u8], &[u8]) -> Ordering,
 ) -> Ordering {
-    let ((left_epoch, left), (right_epoch, right)) = (split_epoch(left), split_epoch(right));
-    let ((left, left_release), (right, right_release)) =
-        (split_release(left), split_release(right));
+    let (left_epoch, left) = split_epoch(left);
+    let (right_epoch, right) = split_epoch(right);
+    let (left, left_release) = split_release(left);
+    let (right, right_release) = split_release(right);
     let releases = || match (left_release, right_release) {
         (Some(left), Some(right)) => compare_part(left, right),
         _ => Ordering::Equal,
@@ -40,10 +41,12 @@ fn split_release(version: &[u8]) -> (&[u8], Option<&[u8]>) {
 fn compare_part(mut left: &[u8], mut right: &[u8]) -> Ordering {
     let separator = |byte: u8| !byte.is_ascii_alphanumeric() && byte != b'~' && byte != b'^';
     loop {
-        (left, right) = (split_while(left, separator).1, split_while(right, separator).1);
+        left = split_while(left, separator).1;
+        right = split_while(right, separator).1;
         match (left.first(), right.first()) {
             (Some(b'~'), Some(b'~')) | (Some(b'^'), Some(b'^')) => {
-                (left, right) = (&left[1..], &right[1..])
+                left = &left[1..];
+                right = &right[1..];
             }
             (Some(b'~'), _) => return Ordering::Less,
             (_, Some(b'~')) => return Ordering::Greater,
@@ -67,13 +70,14 @@ fn compare_part(mut left: &[u8], mut right: &[u8]) -> Ordering {
 pub(super) fn compare_next_segment(first: u8, left: &mut &[u8], right: &mut &[u8]) -> Ordering {
     let numeric = first.is_ascii_digit();
     let kind = |byte: u8| if numeric { byte.is_ascii_digit() } else { byte.is_ascii_alphabetic() };
-    let ((left_part, left_rest), (right_part, right_rest)) =
-        (split_while(left, kind), split_while(right, kind));
+    let (left_part, left_rest) = split_while(left, kind);
+    let (right_part, right_rest) = split_while(right, kind);
     if right_part.is_empty() {
         // The runs are of different kinds. Numbers are newer than letters.
         return if numeric { Ordering::Greater } else { Ordering::Less };
     }
-    (*left, *right) = (left_rest, right_rest);
+    *left = left_rest;
+    *right = right_rest;
     if numeric { compare_numbers(left_part, right_part) } else { left_part.cmp(right_part) }
 }
 

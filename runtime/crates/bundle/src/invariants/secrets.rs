@@ -18,7 +18,8 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
             "the entries are out of order or contain a duplicate",
         ));
     }
-    let (mut slots, mut names) = (BTreeSet::new(), BTreeSet::new());
+    let mut slots = BTreeSet::new();
+    let mut names = BTreeSet::new();
     for resource in &catalog.resources {
         check_control_reads_no_secret(resource)?;
         let named = SecretReferences::of(resource)?;

@@ -238,7 +238,8 @@ mod tests {
     #[test]
     fn shared_asset_keeps_highest_sensitivity() {
         let assets = CollectedAssets::default();
-        let (one, other) = (AssetDigest::of(b"x"), AssetDigest::of(b"y"));
+        let one = AssetDigest::of(b"x");
+        let other = AssetDigest::of(b"y");
         for (digest, sensitive) in [(one, false), (one, true), (one, false), (other, false)] {
             assets.add(digest, asset(sensitive));
         }

@@ -60,7 +60,9 @@ impl DeclaredAttributes {
 
     /// Returns a reader for another part of the declaration. Both share one record.
     pub(super) fn for_part(&self, part: DeclarationPart) -> Rc<Self> {
-        let (scope, id, stack) = (self.scope.clone(), self.id.clone(), self.stack.clone());
+        let scope = self.scope.clone();
+        let id = self.id.clone();
+        let stack = self.stack.clone();
         Rc::new(Self { scope, id, part, stack, reads: Rc::clone(&self.reads) })
     }
 
@@ -195,11 +197,10 @@ impl DeclaredAttributes {
         let is_identity = self.descriptor(name).is_ok_and(|attribute| attribute.identity);
         match self.value(name) {
             Ok(Some((value, _))) if is_identity && value.marks().is_sensitive() => {
-                let hint = match value.is_known() {
-                    true => "if the value is not secret, use `nonsensitive()`",
-                    false => {
-                        "use a value without secrets; secrets are allowed in content and in attributes that accept them"
-                    }
+                let hint = if value.is_known() {
+                    "if the value is not secret, use `nonsensitive()`"
+                } else {
+                    "use a value without secrets; secrets are allowed in content and in attributes that accept them"
                 };
                 let hint = error.hint.clone().unwrap_or_else(|| hint.to_owned());
                 value.marks().explain(error.label("sensitive").hint(hint))

@@ -51,11 +51,17 @@ impl Compilation<'_> {
     /// without reading a value.
     pub(super) fn cache_key(&self, module: &Module) -> CacheKey {
         let declaration = self.declaration;
-        let names = Vec::from_iter(self.compiler.declared[&declaration.id].canonical_names());
+        let names: Vec<_> = self.compiler.declared[&declaration.id].canonical_names().collect();
         let blocks = declaration.blocks.iter();
         let blocks =
             blocks.map(|block| (&block.name, block.labels.first().map(|(label, _)| label)));
-        CacheKey::of(&("draft", module.digest(), &declaration.id, names, Vec::from_iter(blocks)))
+        CacheKey::of(&(
+            "draft",
+            module.digest(),
+            &declaration.id,
+            names,
+            blocks.into_iter().collect::<Vec<_>>(),
+        ))
     }
 
     /// Returns the draft of the last compilation, if the module would read the same values.

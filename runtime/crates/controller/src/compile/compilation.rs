@@ -271,7 +271,7 @@ impl<'c> Compilation<'c> {
 }
 
 pub(super) fn sorted_assets(names: &AssetNames) -> Vec<AssetRef> {
-    BTreeSet::from_iter(names.iter().map(|(_, asset)| asset)).into_iter().cloned().collect()
+    names.iter().map(|(_, asset)| asset).collect::<BTreeSet<_>>().into_iter().cloned().collect()
 }
 
 impl CompileContext for Compilation<'_> {

@@ -37,7 +37,8 @@ pub fn explain(
     Arc::make_mut(&mut manifest).sources.add(source.clone());
     runtime_engine::on_large_stack(|| {
         let compiler = Compiler::new(manifest, sources)?;
-        let (evaluation, scope) = (&compiler.evaluation, ExportScope(Arc::clone(&compiler)));
+        let evaluation = &compiler.evaluation;
+        let scope = ExportScope(Arc::clone(&compiler));
         let manifest = evaluation.manifest();
         let (value, expression) = match declared_attribute(manifest, text) {
             Some((declaration, expression)) => {
@@ -88,7 +89,9 @@ fn shown(value: &Value) -> Json {
 }
 
 fn origins(expression: &Expression, manifest: &Manifest, inputs: &VariableInputs) -> Vec<String> {
-    let (mut pending, mut seen, mut origins) = (vec![expression], BTreeSet::new(), Vec::new());
+    let mut pending = vec![expression];
+    let mut seen = BTreeSet::new();
+    let mut origins = Vec::new();
     let place =
         |expression: &Expression| format!("{}:{}", expression.span.file, expression.span.line);
     while let Some(expression) = pending.pop() {

@@ -104,7 +104,8 @@ fn reachable(edges: &[Edge], start: &ResourceId) -> BTreeSet<ResourceId> {
     edges
         .iter()
         .for_each(|edge| dependents.entry(&edge.prerequisite).or_default().push(&edge.dependent));
-    let (mut reached, mut open) = (BTreeSet::new(), vec![start]);
+    let mut reached = BTreeSet::new();
+    let mut open = vec![start];
     while let Some(id) = open.pop() {
         open.extend(
             dependents

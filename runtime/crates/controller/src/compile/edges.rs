@@ -47,9 +47,11 @@ impl Compiler {
     /// Returns the edges from `meta` blocks and references. `compiled` has all resources of the
     /// manifest.
     pub(super) fn declared_edges(&self, compiled: &[CompiledResource]) -> Vec<Edge> {
-        let (mut edges, unrefreshable) = (Vec::new(), resources_without_refresh(compiled));
+        let mut edges = Vec::new();
+        let unrefreshable = resources_without_refresh(compiled);
         let mut add = |prerequisite: &ResourceId, dependent: &ResourceId, reason, span| {
-            let (prerequisite, dependent) = (prerequisite.clone(), dependent.clone());
+            let prerequisite = prerequisite.clone();
+            let dependent = dependent.clone();
             edges.push(Edge {
                 prerequisite,
                 dependent,
@@ -68,7 +70,7 @@ impl Compiler {
                 .for_each(|(other, span)| add(other, id, EdgeReason::Subscribe, span));
             meta.notify.iter().for_each(|(other, span)| add(id, other, EdgeReason::Notify, span));
             meta.before.iter().for_each(|(other, span)| add(id, other, EdgeReason::Before, span));
-            let required = BTreeSet::from_iter(meta.require.iter().map(|(other, _)| other));
+            let required: BTreeSet<_> = meta.require.iter().map(|(other, _)| other).collect();
             for (other, span) in &meta.notify_role {
                 if !unrefreshable.contains(other) {
                     add(id, other, EdgeReason::Notify, span);
@@ -256,29 +258,24 @@ impl Compiler {
             Some(format!("{property} of `{}`", claim.key.display().trim_end_matches("/**")))
         };
         for (first, second, object) in overlaps::find(claims, conflict) {
-            let (first, second) = (
-                self.declaration(&compiled[first].resource.id),
-                self.declaration(&compiled[second].resource.id),
-            );
+            let first = self.declaration(&compiled[first].resource.id);
+            let second = self.declaration(&compiled[second].resource.id);
             let summary = format!("`{}` and `{}` both manage the {object}", first.id, second.id);
             let message = Diagnostic::error(&second.span, summary);
-            self.evaluation.add(match first.span == second.span {
-                true => {
-                    let name = if first.id.name.is_in_role() {
-                        "a variable of the role"
-                    } else {
-                        "`each.key`"
-                    };
-                    message.hint(format!("use {name} in the attribute that identifies the object"))
-                }
-                false => {
-                    let hint = (first.id.type_name == second.id.type_name)
-                        .then(|| "make both declarations equal, or remove one".to_owned());
-                    message
-                        .label("declared again")
-                        .related(&first.span, "first declared here")
-                        .hint(hint)
-                }
+            self.evaluation.add(if first.span == second.span {
+                let name = if first.id.name.is_in_role() {
+                    "a variable of the role"
+                } else {
+                    "`each.key`"
+                };
+                message.hint(format!("use {name} in the attribute that identifies the object"))
+            } else {
+                let hint = (first.id.type_name == second.id.type_name)
+                    .then(|| "make both declarations equal, or remove one".to_owned());
+                message
+                    .label("declared again")
+                    .related(&first.span, "first declared here")
+                    .hint(hint)
             });
         }
     }
@@ -297,7 +294,8 @@ fn resources_without_refresh(compiled: &[CompiledResource]) -> HashSet<&Resource
 
 /// Describes the claimed object for messages: domain, key, and qualifier if it is not empty.
 fn describe_claimed_object(Claim { domain, key, qualifier }: &Claim) -> String {
-    let (domain, qualifier) = (escape(domain), escape(qualifier));
+    let domain = escape(domain);
+    let qualifier = escape(qualifier);
     if qualifier.is_empty() {
         format!("{domain} `{key}`")
     } else {

@@ -73,8 +73,8 @@ impl Compiler {
                 if let Some(unassigned) = unassigned.take()
                     && has_placeholders
                 {
-                    let (declaration, module) =
-                        (self.declaration(&resource.id), &self.modules[&resource.id.type_name]);
+                    let declaration = self.declaration(&resource.id);
+                    let module = &self.modules[&resource.id.type_name];
                     let key = CacheKey::of(&(
                         "final",
                         module.digest(),
@@ -111,7 +111,8 @@ impl Compiler {
                         cache.insert(key, state.text().as_bytes());
                     }
                     is_changed = *desired != state;
-                    (*desired, semantics.assets) = (state, sorted_assets(&names));
+                    *desired = state;
+                    semantics.assets = sorted_assets(&names);
                 }
             }
         }

@@ -31,7 +31,8 @@ pub(super) fn order(ids: &[ResourceId], edges: &[Edge]) -> Result<Vec<usize>, Ve
     let mut after: Vec<BTreeSet<usize>> = vec![BTreeSet::new(); ids.len()];
     let mut waiting = vec![0_usize; ids.len()];
     for edge in edges {
-        let (from, to) = (indices[&edge.prerequisite], indices[&edge.dependent]);
+        let from = indices[&edge.prerequisite];
+        let to = indices[&edge.dependent];
         if after[from].insert(to) {
             waiting[to] += 1;
         }

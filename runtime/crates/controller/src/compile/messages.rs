@@ -97,11 +97,10 @@ impl Compiler {
                 .hint(hint.to_owned());
         }
         let secret = value.is_some_and(|value| slots::holds_secret(&value));
-        let hint = match secret {
-            true => {
-                "use a value without secrets; secrets are allowed in content and in attributes that accept them"
-            }
-            false => TARGET_HINT,
+        let hint = if secret {
+            "use a value without secrets; secrets are allowed in content and in attributes that accept them"
+        } else {
+            TARGET_HINT
         };
         message.hint(hint.to_owned())
     }

@@ -323,8 +323,8 @@ impl Compiler {
             let Some(providers) = &resource.providers else { continue };
             let known = &self.providers[&resource.id.type_name];
             for name in providers.candidates.keys() {
-                let (component, schema_version) =
-                    (known[name].digest(), known[name].description().schema_version);
+                let component = known[name].digest();
+                let schema_version = known[name].description().schema_version;
                 let of_type = candidates.entry(resource.id.type_name.clone()).or_default();
                 of_type.insert(name.clone(), catalog::CatalogModule { component, schema_version });
             }

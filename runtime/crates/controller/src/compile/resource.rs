@@ -103,7 +103,8 @@ impl Compiler {
         if compiled.resource.state != CatalogState::Skipped {
             let checks = declaration.meta.health.iter();
             let checks = checks.map(|(health, command)| self.health(declaration, health, command));
-            compiled.resource.health = Vec::from_iter(checks).into_iter().collect::<Option<_>>()?;
+            compiled.resource.health =
+                checks.into_iter().collect::<Vec<_>>().into_iter().collect::<Option<_>>()?;
         }
         compiled.resource.control = control?.map(Box::new);
         compiled.origins.join(&origins);
@@ -166,7 +167,9 @@ impl Compiler {
 
     /// Returns true if the expression reads `host`, itself or through locals.
     fn reads_host(&self, expression: &Expression) -> bool {
-        let (mut pending, mut visited, mut is_found) = (vec![expression], BTreeSet::new(), false);
+        let mut pending = vec![expression];
+        let mut visited = BTreeSet::new();
+        let mut is_found = false;
         while let Some(expression) = pending.pop() {
             expression.walk(&mut |part| match &part.kind {
                 ExpressionKind::Variable(name) => is_found |= name.starts_with(&host_member("")),
@@ -273,8 +276,8 @@ impl Compiler {
         let CompiledDraft { desired, unassigned, validated } = draft;
         let state = CatalogState::Compiled { desired, semantics: validated.semantics };
         let mut compiled = self.base_resource(declaration, validated.footprint, state);
-        (compiled.only_refreshed, compiled.draft.unassigned) =
-            (validated.only_refreshed, unassigned);
+        compiled.only_refreshed = validated.only_refreshed;
+        compiled.draft.unassigned = unassigned;
         self.complete(compilation, module, compiled)
     }
 
@@ -310,7 +313,8 @@ impl Compiler {
                 self.condition(declaration, word, expression, origins, taint).map(Some)
             }
         };
-        let (if_, unless) = (condition("if", &gate.if_), condition("unless", &gate.unless));
+        let if_ = condition("if", &gate.if_);
+        let unless = condition("unless", &gate.unless);
         Some(Some(Control { if_: if_?, unless: unless? }))
     }
 

@@ -40,7 +40,8 @@ pub fn hosts_of_inventory(list: &[u8]) -> serde_json::Result<Vec<Host>> {
     }
     let host = |(name, labels): (&str, Vec<String>)| {
         let mut variables = meta.hostvars.get(name).cloned().unwrap_or_default();
-        let (address, foreign_route) = (address(name, &variables), foreign_route(&variables));
+        let address = address(name, &variables);
+        let foreign_route = foreign_route(&variables);
         // Only Ansible can evaluate its templates, and it does not decrypt the values of `sops`.
         let is_raw = |value: &Json| {
             ["{{", "{%", "__ansible_vault", "ENC[AES256_GCM,"]
@@ -67,7 +68,9 @@ pub fn hosts_of_inventory(list: &[u8]) -> serde_json::Result<Vec<Host>> {
 
 /// Returns the hosts in a group and in its children.
 fn members<'g>(groups: &'g BTreeMap<String, Group>, name: &'g str) -> BTreeSet<&'g str> {
-    let (mut visited, mut hosts, mut pending) = (BTreeSet::new(), BTreeSet::new(), vec![name]);
+    let mut visited = BTreeSet::new();
+    let mut hosts = BTreeSet::new();
+    let mut pending = vec![name];
     while let Some(name) = pending.pop() {
         if let Some(group) = groups.get(name)
             && visited.insert(name)
@@ -174,7 +177,7 @@ mod tests {
                 "web1 admin@web1 all,site,web"
             ]
         );
-        assert_eq!(Vec::from_iter(&hosts[2].unreadable), ["key", "url"]);
+        assert_eq!(hosts[2].unreadable.iter().collect::<Vec<_>>(), ["key", "url"]);
         assert_eq!(hosts[0].network_address(), "fd00::5");
         assert_eq!(
             Value::object(hosts[2].variables.clone()).unwrap().json().unwrap(),

@@ -172,8 +172,9 @@ impl Evaluation {
             texts: input_errors.sources,
             ..EvaluationState::default()
         });
-        let (node_state, private_files, is_draft) =
-            (inputs.node_state.clone(), inputs.private_files.clone(), inputs.is_draft);
+        let node_state = inputs.node_state.clone();
+        let private_files = inputs.private_files.clone();
+        let is_draft = inputs.is_draft;
         let budget = Budget::new(Budget::MANIFEST);
         Ok(Self {
             manifest,

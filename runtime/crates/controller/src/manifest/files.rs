@@ -214,8 +214,9 @@ impl ManifestDirectory {
         }
         let top = self
             .with_confining_directory(&format!("{path}/."), |above, path| above.open_dir(path))?;
-        let (mut archive, mut pending, mut count) =
-            (tar::Builder::new(Vec::new()), vec![String::from(".")], 0);
+        let mut archive = tar::Builder::new(Vec::new());
+        let mut pending = vec![String::from(".")];
+        let mut count = 0;
         while let Some(name) = pending.pop() {
             let found = top.symlink_metadata(&name).map_err(from_io)?;
             count += 1;

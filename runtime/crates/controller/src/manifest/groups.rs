@@ -96,7 +96,8 @@ pub(super) type HostGroups = BTreeMap<String, HostGroup>;
 
 /// Returns `labels`, and then those that their groups add, each once.
 fn expand(groups: &HostGroups, labels: &[String]) -> Vec<String> {
-    let (mut expanded, mut pending) = (Vec::new(), std::collections::VecDeque::from_iter(labels));
+    let mut expanded = Vec::new();
+    let mut pending: std::collections::VecDeque<_> = labels.iter().collect();
     while let Some(label) = pending.pop_front() {
         if !expanded.contains(label) {
             expanded.push(label.clone());
@@ -122,9 +123,11 @@ pub(super) fn apply(
     hosts: &mut [Host],
 ) -> Vec<Diagnostic> {
     let circular = groups.iter().filter(|(name, _)| is_inside(groups, name, name));
-    let mut errors = Vec::from_iter(circular.map(|(name, group)| {
-        Diagnostic::error(&group.span, format!("the group `{name}` is a part of itself"))
-    }));
+    let mut errors: Vec<_> = circular
+        .map(|(name, group)| {
+            Diagnostic::error(&group.span, format!("the group `{name}` is a part of itself"))
+        })
+        .collect();
     for host in hosts.iter_mut() {
         host.labels = expand(groups, &host.labels);
         errors.extend(inherit_variables(groups, layers, host));
@@ -165,9 +168,10 @@ pub(super) fn inherit_variables(
         layer: (*layer).clone(),
         file: value.file.clone(),
     };
-    let (mut errors, mut aliases) = (Vec::new(), Vec::new());
+    let mut errors = Vec::new();
+    let mut aliases = Vec::new();
     for (name, mut setters) in setters {
-        let all = Vec::from_iter(setters.iter().map(|(layer, _)| *layer));
+        let all: Vec<_> = setters.iter().map(|(layer, _)| *layer).collect();
         let depth =
             |outer: &VariableLayer| all.iter().filter(|layer| overrides(layer, outer)).count();
         setters.sort_by_key(|(layer, _)| depth(layer));
@@ -247,7 +251,8 @@ group "web" {
     fn innermost_value_wins() {
         let host = "host \"web1\" {\nlabels = [\"web\"]\nvariables = { d = \"own\" }\n}";
         let hosts = read_hosts("hosts.hcl", GROUPS.to_owned() + host).unwrap();
-        let values = Vec::from_iter(hosts[0].variables.values().map(|value| value.json().unwrap()));
+        let values: Vec<_> =
+            hosts[0].variables.values().map(|value| value.json().unwrap()).collect();
         assert_eq!(values, ["all", "prod", "web", "own"]);
         assert_eq!(hosts[0].labels, ["web", "prod"]);
     }

@@ -174,7 +174,8 @@ pub fn read_inventory(
         let span = reader.span(attribute.key.span());
         reader.unknown(&span, attribute.key.as_str(), "attribute", &TOP_LEVEL_NAMES);
     }
-    let (mut groups, mut layers) = (HostGroups::new(), VariableLayers::default());
+    let mut groups = HostGroups::new();
+    let mut layers = VariableLayers::default();
     for host in &mut hosts {
         for (name, value) in std::mem::take(&mut host.variables) {
             reader.errors.extend(layers.add(
@@ -243,7 +244,8 @@ pub fn read_inventory(
         hosts.iter().map(|host| (host.name.clone(), visible_host_entry(host, &BTreeMap::new())));
     let names = DeclaredNames { hosts: entries.collect(), ..DeclaredNames::default() };
     let rollouts = body.get_blocks(ROLLOUT_BLOCK).filter_map(|block| reader.rollout(block, &names));
-    let (rollouts, mut sources) = (rollouts.collect(), SourceTexts::default());
+    let rollouts = rollouts.collect();
+    let mut sources = SourceTexts::default();
     sources.add(Arc::clone(&source));
     match reader.0.errors {
         list if list.is_empty() => Ok(Inventory { hosts, unlisted, rollouts, sources }),
@@ -336,8 +338,8 @@ impl Inventory {
     /// If a pattern or an exclusion finds no host, or none is left.
     pub fn select(&self, selectors: &[String]) -> Result<Vec<Host>, SelectorError> {
         let hosts = &self.hosts;
-        let selectors =
-            Vec::from_iter(selectors.iter().flat_map(|list| list.split(',')).map(str::trim));
+        let selectors: Vec<_> =
+            selectors.iter().flat_map(|list| list.split(',')).map(str::trim).collect();
         let excluding = selectors.iter().filter_map(|selector| selector.strip_prefix('!'));
         let unknown = |selector: &str| self.selector_error(selector);
         let mut selected: Vec<Host> = Vec::new();
@@ -345,7 +347,7 @@ impl Inventory {
             selected.extend_from_slice(hosts);
         }
         for selector in selectors.iter().filter(|selector| !selector.starts_with('!')) {
-            let mut found = Vec::from_iter(find(hosts, selector).into_iter().cloned());
+            let mut found: Vec<_> = find(hosts, selector).into_iter().cloned().collect();
             if found.is_empty()
                 && (selector.is_empty()
                     || selector.contains(['*', '&', '!'])
@@ -358,8 +360,8 @@ impl Inventory {
             selected.extend(found);
         }
         for selector in excluding {
-            let excluded =
-                BTreeSet::from_iter(find(hosts, selector).into_iter().map(|host| &host.name));
+            let excluded: BTreeSet<_> =
+                find(hosts, selector).into_iter().map(|host| &host.name).collect();
             if excluded.is_empty() {
                 return Err(unknown(selector));
             }
@@ -380,7 +382,7 @@ impl Inventory {
     /// Returns the error for a selector that finds no host.
     pub fn selector_error(&self, selector: &str) -> SelectorError {
         let names = self.hosts.iter().flat_map(|host| host.labels.iter().chain([&host.name]));
-        let names = BTreeSet::from_iter(names.map(String::as_str));
+        let names: BTreeSet<_> = names.map(String::as_str).collect();
         let with_commas =
             selector.contains(":!").then(|| format!("write `{}`", selector.replace(':', ",")));
         SelectorError {

@@ -140,7 +140,7 @@ impl VariableInputs {
     pub fn origins(&self, variable: &str) -> Vec<String> {
         let entries = self.entries.iter().rev().filter(|(name, ..)| name == variable);
         let of_host = self.host.as_ref().and_then(|host| host.origins.get(variable));
-        let of_host = Vec::from_iter(of_host.into_iter().flatten().map(ToString::to_string));
+        let of_host: Vec<_> = of_host.into_iter().flatten().map(ToString::to_string).collect();
         let with_overridden = |(_, origin, _): &(_, String, _)| match of_host.first() {
             Some(first) if first == origin => of_host.clone(),
             _ => vec![origin.clone()],

@@ -32,7 +32,7 @@ pub fn hosts_of_json(text: &str) -> Result<Option<Vec<Host>>, String> {
     let (hosts, is_sensitive) = match json.as_object() {
         Some(members) if members.values().any(is_group) => return Ok(None),
         Some(outputs) if outputs.values().any(is_output) => {
-            let names = Vec::from_iter(outputs.keys().map(String::as_str)).join("`, `");
+            let names = outputs.keys().map(String::as_str).collect::<Vec<_>>().join("`, `");
             let output = outputs.get(OUTPUT_NAME).ok_or_else(|| {
                 format!("Terraform has no output `{OUTPUT_NAME}`, only `{names}`")
             })?;
@@ -105,10 +105,11 @@ mod tests {
             (r#"{"all": {"hosts": {"a": {}}}}"#, "Ansible"),
         ] {
             let found = match super::hosts_of_json(text) {
-                Ok(Some(hosts)) => Vec::from_iter(
-                    hosts.iter().map(|host| format!("{}={}", host.name, host.address)),
-                )
-                .join(" "),
+                Ok(Some(hosts)) => hosts
+                    .iter()
+                    .map(|host| format!("{}={}", host.name, host.address))
+                    .collect::<Vec<_>>()
+                    .join(" "),
                 Ok(None) => "Ansible".to_owned(),
                 Err(reason) => reason,
             };

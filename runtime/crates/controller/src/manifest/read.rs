@@ -226,7 +226,8 @@ fn read_with_names(
 ) -> Result<Manifest, Diagnostics> {
     let texts: Vec<Arc<SourceText>> =
         texts.into_iter().map(|(file, text)| Arc::new(SourceText::new(&file, text))).collect();
-    let (mut parsed, mut sources) = (Vec::new(), SourceTexts::default());
+    let mut parsed = Vec::new();
+    let mut sources = SourceTexts::default();
     for source in &texts {
         sources.add(Arc::clone(source));
         match ParsedText::in_pieces(source) {
@@ -351,8 +352,8 @@ impl<'s> ManifestReader<'s> {
         (source, first): WithSource<'_, Block>,
         summary: &str,
     ) {
-        let (second, first) =
-            (self.header(second), BlockReader { source, errors: Vec::new() }.header(first));
+        let second = self.header(second);
+        let first = BlockReader { source, errors: Vec::new() }.header(first);
         self.errors.push(Diagnostic::error(&second, summary).related(&first, "first defined here"));
     }
 

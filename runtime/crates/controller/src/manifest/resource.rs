@@ -99,7 +99,8 @@ impl ManifestReader<'_> {
                         self.labels::<0>(inner);
                     }
                     Some(first) => {
-                        let (second, first) = (self.header(inner), self.header(first));
+                        let second = self.header(inner);
+                        let first = self.header(first);
                         let error =
                             Diagnostic::error(&second, format!("duplicate `meta` block in `{id}`"));
                         self.errors.push(error.related(&first, "first defined here"));
@@ -123,7 +124,8 @@ impl ManifestReader<'_> {
             self.error(&on.name_span, "a role from git cannot choose hosts with `on`");
         }
         let meta = meta.map(|meta| self.meta(meta, &id, names)).unwrap_or_default();
-        let (attributes, blocks) = (Arc::new(attributes), Arc::new(blocks));
+        let attributes = Arc::new(attributes);
+        let blocks = Arc::new(blocks);
         Declaration { id, span, type_span, repetition, attributes, blocks, meta }
     }
 

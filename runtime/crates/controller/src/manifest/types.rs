@@ -113,7 +113,8 @@ impl VariableType {
     ) -> Result<Self, Box<Diagnostic>> {
         let name = call.name.name.as_str();
         let mut arguments = call.args.iter();
-        let (first, more) = (arguments.next(), arguments.next());
+        let first = arguments.next();
+        let more = arguments.next();
         match (name, first, more) {
             ("list", Some(of), None) => Ok(Self::List(Box::new(Self::parse(source, of)?))),
             ("map", Some(of), None) => Ok(Self::Map(Box::new(Self::parse(source, of)?))),
@@ -290,13 +291,14 @@ impl VariableType {
         if let Some(unknown) = members.keys().find(|name| !types.contains_key(*name)) {
             let hint = suggest::one_of(unknown, types.keys().map(String::as_str))
                 .map(|hint| format!(" ({hint})"));
-            let found = match is_sensitive {
-                true => "an object with other members".to_owned(),
-                false => format!(
+            let found = if is_sensitive {
+                "an object with other members".to_owned()
+            } else {
+                format!(
                     "the unknown member `{}`{}",
                     unknown.escape_debug(),
                     hint.unwrap_or_default()
-                ),
+                )
             };
             return Err(TypeMismatch {
                 path: path.to_owned(),

@@ -83,7 +83,8 @@ pub fn read_variables(
 type FileValues = Vec<(String, Value, Option<SourceSpan>)>;
 
 fn read_document(source: &SourceText, is_yaml: bool) -> Result<FileValues, String> {
-    let (name, text) = (source.name(), source.text());
+    let name = source.name();
+    let text = source.text();
     if text.len() > parse::MAX_SOURCE_BYTES {
         return Err(format!("`{name}` is larger than {} MiB", parse::MAX_SOURCE_BYTES >> 20));
     }
@@ -138,9 +139,16 @@ fn read_attributes(source: &SourceText) -> Result<FileValues, Vec<Diagnostic>> {
         let error = reader.error(&span, "a variable file cannot contain blocks");
         error.hint = Some("write `NAME = VALUE` for each variable".to_owned());
     }
-    let values = Vec::from_iter(body.attributes().filter_map(|attribute| {
-        let (value, _) = reader.constant_value(attribute)?;
-        Some((attribute.key.as_str().to_owned(), value, Some(reader.span(attribute.key.span()))))
-    }));
+    let values: Vec<_> = body
+        .attributes()
+        .filter_map(|attribute| {
+            let (value, _) = reader.constant_value(attribute)?;
+            Some((
+                attribute.key.as_str().to_owned(),
+                value,
+                Some(reader.span(attribute.key.span())),
+            ))
+        })
+        .collect();
     if reader.errors.is_empty() { Ok(values) } else { Err(reader.errors) }
 }

@@ -20,7 +20,8 @@ impl MemoryMeter {
         let is_escaped = std::mem::take(&mut self.is_escaped);
         let cost = match (byte, self.in_string) {
             (b'\n', _) => {
-                (self.record, self.in_string) = (0, false);
+                self.record = 0;
+                self.in_string = false;
                 64
             }
             (b'n', true) if is_escaped => 64,

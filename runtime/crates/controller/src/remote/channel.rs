@@ -68,9 +68,10 @@ impl Channel {
         let mut stdin = BufWriter::new(child.0.stdin.take().expect("it is a pipe"));
         let mut stdout = child.0.stdout.take().expect("it is a pipe");
         let mut errors = child.0.stderr.take().expect("it is a pipe");
-        let ((jobs, job_queue), (error_sender, write_error)) = (mpsc::channel(), mpsc::channel());
-        let ((chunk_sender, chunks), (stderr_sender, stderr)) =
-            (mpsc::sync_channel(4), mpsc::channel());
+        let (jobs, job_queue) = mpsc::channel();
+        let (error_sender, write_error) = mpsc::channel();
+        let (chunk_sender, chunks) = mpsc::sync_channel(4);
+        let (stderr_sender, stderr) = mpsc::channel();
         thread::Builder::new().spawn(move || {
             let write = |job: WriteJob| job(&mut stdin).and_then(|()| stdin.flush());
             job_queue.iter().try_for_each(write).or_else(|error| error_sender.send(error))
@@ -82,14 +83,16 @@ impl Channel {
             {}
         })?;
         thread::Builder::new().spawn(move || {
-            let (mut buffer, mut total) = ([0; 4096], 0);
+            let mut buffer = [0; 4096];
+            let mut total = 0;
             while let Ok(count @ 1..) = errors.read(&mut buffer) {
                 total += count;
                 let _ = (total <= MAX_STDERR_BYTES)
                     .then(|| stderr_sender.send(buffer[..count].to_vec()));
             }
         })?;
-        let (jobs, interrupts) = (Some(jobs), Arc::clone(interrupts));
+        let jobs = Some(jobs);
+        let interrupts = Arc::clone(interrupts);
         Ok(Self {
             child,
             jobs,
@@ -140,8 +143,8 @@ impl Channel {
     }
 
     pub(super) fn limits(&self, time: Duration, memory_bytes: u64) -> AnswerLimits {
-        let (deadline, seen_interrupts) =
-            (Instant::now() + time, self.interrupts.load(Ordering::SeqCst));
+        let deadline = Instant::now() + time;
+        let seen_interrupts = self.interrupts.load(Ordering::SeqCst);
         AnswerLimits {
             time,
             deadline,
@@ -192,7 +195,7 @@ impl Channel {
         }
         // A proxy of `ssh` may keep the pipe open.
         let chunks = std::iter::from_fn(|| self.stderr.recv_timeout(CLOSING_TIME).ok());
-        let stderr = Vec::from_iter(self.errors.drain(..).chain(chunks.flatten()));
+        let stderr: Vec<_> = self.errors.drain(..).chain(chunks.flatten()).collect();
         RemoteError::Closed(String::from_utf8_lossy(&stderr).trim().to_owned())
     }
 }

@@ -147,8 +147,8 @@ impl Connector {
         on_copy: &dyn Fn(),
     ) -> Result<Session, RemoteError> {
         let password = self.settings.sudo_password.as_ref();
-        let (ssh, timeout) =
-            (self.ssh(destination, login, password.is_some()), self.settings.login_timeout);
+        let ssh = self.ssh(destination, login, password.is_some());
+        let timeout = self.settings.login_timeout;
         let program = ssh.get_program().to_string_lossy().into_owned();
         let mut channel = Channel::open(ssh, &self.settings.interrupts)
             .map_err(|source| RemoteError::Ssh { program, source })?;
@@ -194,7 +194,7 @@ impl Connector {
         let as_root = format!(
             "[ \"$(id -u)\" != 0 ] || exec sh -c \"$0\"; LC_ALL=C exec sudo {sudo} -- sh -c \"$0\""
         );
-        let script = Vec::from_iter(START_SCRIPT.lines().filter(|line| !line.starts_with('#')));
+        let script: Vec<_> = START_SCRIPT.lines().filter(|line| !line.starts_with('#')).collect();
         let connect_timeout = (self.settings.login_timeout.as_secs() / 2).max(1);
         let mut command = Command::new(program);
         command.args(options).arg("-T");

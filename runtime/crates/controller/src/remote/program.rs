@@ -98,7 +98,8 @@ impl HostProgram {
 
 fn sha256(mut file: File) -> io::Result<[u8; 32]> {
     file.rewind()?;
-    let (mut digest, mut buffer) = (Sha256::new(), vec![0; 128 << 10]);
+    let mut digest = Sha256::new();
+    let mut buffer = vec![0; 128 << 10];
     while let count @ 1.. = file.read(&mut buffer)? {
         digest.update(&buffer[..count]);
     }
@@ -107,7 +108,9 @@ fn sha256(mut file: File) -> io::Result<[u8; 32]> {
 
 /// Returns `None` if the file is missing or damaged.
 fn stored_digest(path: &Path) -> Option<[u8; 32]> {
-    let (mut file, mut digest, mut checksum) = (File::open(path).ok()?, [0; 32], [0; 32]);
+    let mut file = File::open(path).ok()?;
+    let mut digest = [0; 32];
+    let mut checksum = [0; 32];
     file.read_exact(&mut digest).and_then(|()| file.read_exact(&mut checksum)).ok()?;
     (blake3::hash(&digest) == checksum).then_some(digest)
 }
@@ -149,10 +152,11 @@ mod tests {
             fs::write(directory.path().join(name), header).unwrap();
             directory.path().join(name)
         };
-        let (own, _, unknown) =
-            (write("runtime", 0x3e), write("runtime-arm64", 0xb7), write("a", 3));
-        let systems =
-            Vec::from_iter(find(&[], Some(&own)).unwrap().iter().map(|program| program.system));
+        let own = write("runtime", 0x3e);
+        let _ = write("runtime-arm64", 0xb7);
+        let unknown = write("a", 3);
+        let systems: Vec<_> =
+            find(&[], Some(&own)).unwrap().iter().map(|program| program.system).collect();
         assert_eq!(systems, ["Linux x86_64", "Linux aarch64"]);
         assert!(matches!(find(&[unknown], Some(&own)), Err(RemoteError::NotForLinux(_))));
     }

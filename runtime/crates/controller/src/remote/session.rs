@@ -77,7 +77,8 @@ impl Session {
 
     /// Sends the parts of the bundle that the host lacks.
     pub fn send_bundle(&mut self, bundle: &HostBundle, time: Duration) -> Result<(), RemoteError> {
-        let (owner, digest) = (bundle.catalog.owner.clone(), bundle.parts.digest());
+        let owner = bundle.catalog.owner.clone();
+        let digest = bundle.parts.digest();
         let size = bundle.parts.size(&digest).unwrap_or_default();
         let mut limits = self.send(&Request::Bundle { owner, digest, size }, time);
         let mut sent = BTreeSet::new();
@@ -102,16 +103,17 @@ impl Session {
 
     /// Lets the host keep the parts of its bundle that hold no secret.
     pub fn keep_parts(&mut self, bundle: &HostBundle, time: Duration) -> Result<(), RemoteError> {
-        match std::mem::take(&mut self.has_new_parts) {
-            true => self.request_done(
+        if std::mem::take(&mut self.has_new_parts) {
+            self.request_done(
                 &Request::Keep {
                     except: bundle.private_assets(),
                     owner: bundle.catalog.owner.clone(),
                     safeguards: bundle.safeguards(),
                 },
                 time,
-            ),
-            false => Ok(()),
+            )
+        } else {
+            Ok(())
         }
     }
 
@@ -123,7 +125,8 @@ impl Session {
         time: Duration,
         mut on_line: impl FnMut(&[u8]),
     ) -> Result<CommandEnd, RemoteError> {
-        let (mut limits, mut saved_plan) = (self.send(&Request::Run(invocation), time), Vec::new());
+        let mut limits = self.send(&Request::Run(invocation), time);
+        let mut saved_plan = Vec::new();
         loop {
             let line = self.next_line(&mut limits)?;
             match line.split_first() {
@@ -172,10 +175,8 @@ impl Session {
                 return Ok(code);
             };
             limits.release_memory();
-            let (piece, output) = (
-                BASE64_STANDARD.decode(&line[1..]).or(Err(RemoteError::Invalid))?,
-                &mut outputs[index],
-            );
+            let piece = BASE64_STANDARD.decode(&line[1..]).or(Err(RemoteError::Invalid))?;
+            let output = &mut outputs[index];
             if let Err(error) = output.write_all(&piece).and_then(|()| output.flush()) {
                 self.interrupt();
                 return Err(RemoteError::Failed(format!("cannot write the output: {error}")));

@@ -181,7 +181,8 @@ impl Answer {
         if self.response.status().is_success() {
             return Ok(self);
         }
-        let (origin, status) = (self.url.origin().ascii_serialization(), self.response.status());
+        let origin = self.url.origin().ascii_serialization();
+        let status = self.response.status();
         // The query may hold a token.
         let mut message = format!("{origin}{} answers {status}", self.url.path());
         let body = self.response.into_body().into_reader().take(4096);

@@ -105,7 +105,8 @@ pub(super) fn this_program() -> PathBuf {
 }
 
 fn read_answer(from: &mut impl Read) -> io::Result<(u8, Vec<u8>)> {
-    let (mut kind, mut length) = ([0], [0; 8]);
+    let mut kind = [0];
+    let mut length = [0; 8];
     from.read_exact(&mut kind)?;
     from.read_exact(&mut length)?;
     let length = u64::from_le_bytes(length);

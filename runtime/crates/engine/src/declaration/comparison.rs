@@ -74,7 +74,8 @@ impl StateComparison<'_> {
 
     /// Returns true if the type has read the attribute back, and the declaration accepts its value.
     pub fn is_as_declared(&self, name: &String, observed: &Json, desired: &Json) -> bool {
-        let (found, wanted) = (selected(observed, name), selected(desired, name));
+        let found = selected(observed, name);
+        let wanted = selected(desired, name);
         !found.is_null()
             && (wanted.is_null() || self.is_equal(name, found, wanted).unwrap_or(false))
     }

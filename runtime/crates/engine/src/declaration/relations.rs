@@ -102,7 +102,7 @@ struct CachedEdges {
 impl Relations {
     /// Creates the view from all resources of a catalog, in any order.
     pub fn new<'r>(resources: impl IntoIterator<Item = &'r Resource>) -> Self {
-        let resources = Vec::from_iter(resources);
+        let resources: Vec<_> = resources.into_iter().collect();
         let managed = resources.iter().filter(|resource| resource.state != CatalogState::Skipped);
         Self {
             peers: Arc::new(Peers::new(managed.map(|resource| peer(resource)).collect())),
@@ -125,7 +125,8 @@ impl Relations {
             Ok::<_, Infallible>(self.edges_with_hints(&peer.id, derived))
         };
         let Ok(derived) = map_on_large_stacks(self.peers.iter(), of_peer);
-        let (mut edges, mut errors) = (EdgeSet::default(), Vec::new());
+        let mut edges = EdgeSet::default();
+        let mut errors = Vec::new();
         for derived in derived {
             match derived {
                 Ok(derived) => derived

@@ -73,7 +73,8 @@ impl Peers {
         }
         let directory = path.strip_suffix(b"/").unwrap_or(path);
         // This range has all paths beneath the directory, because `0` is the next byte after `/`.
-        let (first, end) = ([directory, b"/"].concat(), [directory, b"0"].concat());
+        let first = [directory, b"/"].concat();
+        let end = [directory, b"0"].concat();
         let beneath = self.by_path.range(first..end).map(|(_, indices)| indices);
         self.at_indices(self.by_path.get(path).into_iter().chain(beneath))
     }

@@ -60,7 +60,8 @@ impl DefinitionState {
 
     /// Hides the declaration and the catalog of the last call.
     pub(super) fn hide_inputs(&mut self) {
-        (self.declaration, self.catalog) = (None, None);
+        self.declaration = None;
+        self.catalog = None;
     }
 
     /// Shows a declaration to the current call. With `readable`, only some of its attributes.
@@ -75,7 +76,8 @@ impl DefinitionState {
 
     /// Shows `peers` to the current call, with the desired state of those of type `own_type`.
     pub(crate) fn show_peers(&mut self, own_type: TypeName, peers: Arc<Peers>) {
-        (self.catalog, self.peer_queries) = (Some((peers, own_type)), Some(Vec::new()));
+        self.catalog = Some((peers, own_type));
+        self.peer_queries = Some(Vec::new());
     }
 
     fn declaration(&mut self) -> wasmtime::Result<&mut VisibleDeclaration> {

@@ -35,9 +35,11 @@ pub(super) fn context(
         is_removal: reason.is_removal,
         performed: reason.performed.clone(),
         live,
-        more: Vec::from_iter(
-            reason.precedes_removal.then(|| ("precedes-removal".to_owned(), "true".to_owned())),
-        ),
+        more: reason
+            .precedes_removal
+            .then(|| ("precedes-removal".to_owned(), "true".to_owned()))
+            .into_iter()
+            .collect(),
     })
 }
 

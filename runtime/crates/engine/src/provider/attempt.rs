@@ -160,7 +160,8 @@ impl ProviderInstance {
         else {
             return Ok(());
         };
-        let (started, limit) = (Instant::now(), self.limits.deadline);
+        let started = Instant::now();
+        let limit = self.limits.deadline;
         let deadline = attempt_state.deadline.min(started + limit);
         // With an earlier deadline, a host call could time out and the guest still return an answer.
         host.set_deadline(deadline);

@@ -71,7 +71,8 @@ fn layout(view: &FleetView, title: &str, query: Option<&str>, content: &Markup) 
 }
 
 pub(super) fn overview(view: &FleetView) -> Markup {
-    let (problems, causes) = (view.problems(), view.causes());
+    let problems = view.problems();
+    let causes = view.causes();
     let content = html! {
         nav.counts aria-label="Nodes by status" {
             @for status in NodeStatus::ALL {
@@ -136,7 +137,8 @@ pub(super) fn hold(view: &FleetView, token: &str) -> Markup {
 }
 
 fn rollout(view: &FleetView, gate: &Gate) -> Markup {
-    let (release, progress) = (gate.release.number, WaveProgress::of(gate, view));
+    let release = gate.release.number;
+    let progress = WaveProgress::of(gate, view);
     let open_class = if view.is_rolling_out() { "open" } else { "held" };
     html! {
         section.rollout {

@@ -134,7 +134,8 @@ impl Page {
                 "unknown name: pass it to `runtime fleet page --name`",
             );
         }
-        let (view, uri) = (self.view(), request.uri().clone());
+        let view = self.view();
+        let uri = request.uri().clone();
         let query = |name| field(uri.query().unwrap_or_default().as_bytes(), name);
         let markup = match (request.method(), uri.path()) {
             (&Method::POST, "/stop") => return self.stop(request, &view).await,

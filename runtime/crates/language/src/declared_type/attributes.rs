@@ -61,7 +61,8 @@ impl TypeReader<'_> {
     }
 
     fn attribute(&mut self, block: &Block) -> Option<Json> {
-        let (name, header) = (block.labels.first()?.as_str(), self.blocks.header(block));
+        let name = block.labels.first()?.as_str();
+        let header = self.blocks.header(block);
         let content =
             self.content(block, &["as", "beneath", "default", "identity", "type"], &["validation"]);
         let default =
@@ -75,7 +76,8 @@ impl TypeReader<'_> {
                 None
             })?,
         };
-        let (identity, form) = (self.flag(&content, "identity"), self.blocks.text(&content, "as"));
+        let identity = self.flag(&content, "identity");
+        let form = self.blocks.text(&content, "as");
         if let Some((form, span)) = &form {
             let is_known = matches!(&**form, "plain" | "header")
                 || host_access::HashScheme::parse(form).is_some();
@@ -128,7 +130,8 @@ impl TypeReader<'_> {
 
     /// Returns the comment on the first or last line of a block, or else that in the lines above it.
     fn comment(&self, block: &Block) -> String {
-        let (text, range) = (self.blocks.source.text(), block.span().unwrap_or(0..0));
+        let text = self.blocks.source.text();
+        let range = block.span().unwrap_or(0..0);
         let comment = |line: &str| Some(line.trim().strip_prefix('#')?.trim().to_owned());
         let above =
             text.get(..range.start).unwrap_or_default().trim_end_matches([' ', '\t']).lines();

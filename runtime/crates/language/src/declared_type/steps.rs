@@ -82,13 +82,14 @@ impl TypeReader<'_> {
             self.blocks.error(&header, "the type needs the blocks `get`, `create` and `delete`");
         }
         let is_http = client.has_ident("http");
-        let (shared, own, answer): (&[&str], &[&str], &[&str]) = match is_http {
-            true => (
+        let (shared, own, answer): (&[&str], &[&str], &[&str]) = if is_http {
+            (
                 &["origin", "headers", "user", "password"],
                 &["method", "path", "body", "headers", "user", "password"],
                 &["body", "status"],
-            ),
-            false => (
+            )
+        } else {
+            (
                 &[
                     "command",
                     "environment",
@@ -102,7 +103,7 @@ impl TypeReader<'_> {
                 ],
                 &["command", "arguments", "stdin", "environment"],
                 &["stdout", "stderr", "exit_code"],
-            ),
+            )
         };
         self.blocks.labels::<0>(client);
         let client_content = self.content(client, shared, &[]);
@@ -133,11 +134,10 @@ impl TypeReader<'_> {
                     .collect::<Option<Vec<_>>>()
             };
             let accept = self.blocks.constant_as(&content, "accept", "a list of numbers", codes);
-            let mut step = match is_http {
-                true => {
-                    json!({ "request": self.request(&client_content, &content, is_get, bound) })
-                }
-                false => json!({ "program": self.program(&client_content, &content, bound) }),
+            let mut step = if is_http {
+                json!({ "request": self.request(&client_content, &content, is_get, bound) })
+            } else {
+                json!({ "program": self.program(&client_content, &content, bound) })
             };
             if is_get
                 && !is_http
@@ -205,7 +205,8 @@ impl TypeReader<'_> {
 
     /// Returns the sensitive attributes that the expressions from `start` on read.
     fn secrets_in(&self, start: usize) -> Vec<String> {
-        let (mut open, mut names) = (Vec::from_iter(&self.expressions[start..]), Vec::new());
+        let mut open: Vec<_> = self.expressions[start..].iter().collect();
+        let mut names = Vec::new();
         while let Some(expression) = open.pop() {
             match &expression.kind {
                 ExpressionKind::Get { name, .. } if self.is_secret(expression) => {
@@ -319,9 +320,9 @@ impl TypeReader<'_> {
         let secret_headers =
             headers.iter().filter(|(.., value)| self.has_secret(&self.expressions[*value]));
         let secret_headers = secret_headers.map(|(name, ..)| name.as_str());
-        let secret_headers = Vec::from_iter(
-            secret_headers.chain(login.attributes.get("password").map(|_| "authorization")),
-        );
+        let secret_headers: Vec<_> = secret_headers
+            .chain(login.attributes.get("password").map(|_| "authorization"))
+            .collect();
         Some(json!({
             "pattern": format!("{method} {base}{}", path_pattern(&path)),
             "method": method,

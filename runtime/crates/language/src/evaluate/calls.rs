@@ -221,8 +221,8 @@ impl Evaluator<'_> {
                     return Ok(check_selection(value, taint, span)?.marked(&Marks::tainted(taint)));
                 }
                 Ok(value) => {
-                    let (rest, is_tracked) =
-                        (&arguments[index + 1..], self.scope.taint(&[]) != Taint::None);
+                    let rest = &arguments[index + 1..];
+                    let is_tracked = self.scope.taint(&[]) != Taint::None;
                     // The host decides whether this argument fails.
                     if is_tracked {
                         for fallback in rest.iter() {
@@ -299,8 +299,8 @@ impl Evaluator<'_> {
             SpecialFunction::Nonsensitive => self.nonsensitive(first, at(0), span),
             SpecialFunction::IsSensitive => Ok(Value::bool(first.marks().is_sensitive())),
             SpecialFunction::IsGenerated => {
-                let (expression, mut reads) =
-                    (first.to_expression(span), runtime_model::secret::SecretReads::default());
+                let expression = first.to_expression(span);
+                let mut reads = runtime_model::secret::SecretReads::default();
                 reads.add(&expression);
                 Ok(Value::bool(!reads.generated.is_empty()))
             }
@@ -528,7 +528,8 @@ impl Evaluator<'_> {
         (pattern, pattern_at): (&Value, &SourceSpan),
         span: &SourceSpan,
     ) -> EvaluationResult {
-        let (path, text) = (self.path(directory, directory_at)?, self.path(pattern, pattern_at)?);
+        let path = self.path(directory, directory_at)?;
+        let text = self.path(pattern, pattern_at)?;
         if text.len() > MAX_GLOB_BYTES {
             return Err(EvaluationError::catchable(
                 pattern_at,
@@ -663,7 +664,8 @@ impl Evaluator<'_> {
             .iter()
             .map(|(name, value)| (name.clone(), value.clone().marked(&taint)))
             .collect();
-        let (depth, deferred_loop_depth) = (self.depth, self.deferred_loop_depth);
+        let depth = self.depth;
+        let deferred_loop_depth = self.deferred_loop_depth;
         let mut inner = Evaluator {
             scope: self.scope,
             bound,

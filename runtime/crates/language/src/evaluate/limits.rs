@@ -35,7 +35,8 @@ impl Budget {
                 MAX_UNCOUNTED_TIME.as_secs()
             ));
         }
-        let (started, result) = (Instant::now(), work());
+        let started = Instant::now();
+        let result = work();
         self.spent_micros.fetch_add(
             u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX),
             Ordering::Relaxed,

@@ -197,7 +197,8 @@ impl Evaluator<'_> {
     ) -> EvaluationResult {
         let mut marks = of.marks();
         let fresh = |name: &String| format!("{name}#{}", self.deferred_loop_depth);
-        let (key, value) = (each.key.as_ref().map(fresh), fresh(&each.value));
+        let key = each.key.as_ref().map(fresh);
+        let value = fresh(&each.value);
         let names = each.key.iter().zip(&key).chain([(&each.value, &value)]);
         let names: Vec<(String, String)> =
             names.map(|(name, fresh)| (name.clone(), fresh.clone())).collect();

@@ -103,7 +103,8 @@ impl Evaluator<'_> {
         if matches!(operator, Operator::And | Operator::Or) {
             return self.logical(operator, left, right, span);
         }
-        let (a, b) = (self.value(left)?, self.value(right)?);
+        let a = self.value(left)?;
+        let b = self.value(right)?;
         let equality = matches!(operator, Operator::Equal | Operator::NotEqual);
         // Whether a value is null depends on none of its members, and reveals no secret.
         let tests_null = equality && (*a.data() == ValueData::Null || *b.data() == ValueData::Null);
@@ -126,8 +127,8 @@ impl Evaluator<'_> {
             self.operand(operator, &b, &right.span)?;
         }
         if deferred(&a) || deferred(&b) {
-            let (left, right) =
-                (Box::new(a.to_expression(&left.span)), Box::new(b.to_expression(&right.span)));
+            let left = Box::new(a.to_expression(&left.span));
+            let right = Box::new(b.to_expression(&right.span));
             return self.deferred(ExpressionKind::Binary { operator, left, right }, span, marks);
         }
         let value = match (a.data(), b.data()) {
@@ -240,7 +241,8 @@ impl Evaluator<'_> {
             ExpressionKind::Literal((operator == Operator::And).into()),
             &left.span,
         );
-        let (left, right) = (Box::new(neutral), Box::new(value.to_expression(span)));
+        let left = Box::new(neutral);
+        let right = Box::new(value.to_expression(span));
         self.deferred(ExpressionKind::Binary { operator, left, right }, span, value.marks())
     }
 

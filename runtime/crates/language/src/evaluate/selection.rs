@@ -283,7 +283,8 @@ pub(super) fn check_jinja(
         return Ok(Taint::None);
     }
     let taint_at = |path: Vec<&str>| {
-        let (mut value, mut taint) = (variables, variables.own_marks().taint());
+        let mut value = variables;
+        let mut taint = variables.own_marks().taint();
         for (depth, name) in path.into_iter().enumerate() {
             match value.data() {
                 ValueData::Object(members) if let Some(member) = members.get(name) => {

@@ -57,7 +57,8 @@ const MAX_STRING_DEPTH: usize = 128;
 
 /// Returns the tokens of a text, without spaces.
 pub fn tokens(text: &str) -> Vec<Token<'_>> {
-    let (mut tokens, mut rest) = (Vec::new(), text);
+    let mut tokens = Vec::new();
+    let mut rest = text;
     while let Some((token, after)) = next(rest, 0) {
         let start = text.len() - after.len() - token.text.len();
         tokens.push(Token { start, ..token });
@@ -121,7 +122,8 @@ fn number_length(text: &str) -> usize {
 
 /// Returns the length of the string at the start of a text, with its quotes and templates.
 fn string_length(text: &str, depth: usize) -> usize {
-    let (mut rest, mut directives) = (&text[1..], 0_usize);
+    let mut rest = &text[1..];
+    let mut directives = 0_usize;
     while let Some(c) = rest.chars().next() {
         if let Some(directive) = rest.strip_prefix("%{") {
             let word = directive.trim_start_matches(['~', ' ', '\t']);

@@ -56,7 +56,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
         _ => Err("the list has more than one element".to_owned()),
     }),
     Function::new("index", &["list", "value"], "Returns the index of the first element that is equal to the value.", |a| {
-        let (list, needle) = (a.list(0)?, a.value(1)?);
+        let list = a.list(0)?;
+let needle = a.value(1)?;
         let index = list.iter().position(|item| item.same(needle));
         index.map(Value::count).ok_or_else(|| "the list does not contain the value".to_owned())
     }),
@@ -155,7 +156,8 @@ fn slice(a: &FunctionArguments<'_>) -> FunctionResult {
         usize::try_from(a.integer(at)?)
             .map_err(|_| format!("`{}` must not be negative", a.name(at)))
     };
-    let (start, end) = (index(1)?, index(2)?);
+    let start = index(1)?;
+    let end = index(2)?;
     let part = items
         .get(start..end)
         .ok_or("`start` and `end` must be within the list, and `start` cannot be after `end`")?;
@@ -223,7 +225,8 @@ fn merge_objects(objects: &[&Value], is_deep: bool) -> FunctionResult {
 }
 
 fn zipmap(a: &FunctionArguments<'_>) -> FunctionResult {
-    let (keys, values) = (a.list(0)?, a.list(1)?);
+    let keys = a.list(0)?;
+    let values = a.list(1)?;
     if keys.len() != values.len() {
         return Err("`keys` and `values` must have the same length".to_owned());
     }

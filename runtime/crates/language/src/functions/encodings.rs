@@ -135,7 +135,8 @@ fn from_base64(text: &str) -> Result<Vec<u8>, String> {
 }
 
 fn json_encode(a: &FunctionArguments<'_>) -> FunctionResult {
-    let (json, failed) = (json(a.value(0)?)?, "cannot convert the value to JSON");
+    let json = json(a.value(0)?)?;
+    let failed = "cannot convert the value to JSON";
     if a.count() == 1 {
         return Ok(Value::text(serde_jcs::to_string(&json).map_err(|_| failed)?)?);
     }
@@ -191,7 +192,8 @@ fn csv_decode(a: &FunctionArguments<'_>) -> FunctionResult {
 }
 
 fn gunzip(a: &FunctionArguments<'_>) -> FunctionResult {
-    let (compressed, mut bytes) = (from_base64(a.text(0)?)?, Vec::new());
+    let compressed = from_base64(a.text(0)?)?;
+    let mut bytes = Vec::new();
     let read = GzDecoder::new(compressed.as_slice()).take(MAX_WEIGHT + 1).read_to_end(&mut bytes);
     read.map_err(|_| "the decoded bytes are not valid gzip")?;
     text(bytes)

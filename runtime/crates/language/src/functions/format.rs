@@ -56,7 +56,8 @@ fn format_list(a: &FunctionArguments<'_>) -> FunctionResult {
 }
 
 fn format(spec: &str, values: &[Value]) -> FunctionResult {
-    let (mut rest, mut values) = (spec, values.iter());
+    let mut rest = spec;
+    let mut values = values.iter();
     let mut text = BoundedText::default();
     while let Some(start) = rest.find('%') {
         text.push(&rest[..start])?;

@@ -11,7 +11,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &["prefix", "number"],
         "Returns the address with this number in a network. A negative number counts from the end.",
         |a| {
-            let (network, number) = (Network::from_argument(a, 0)?, a.integer(1)?);
+            let network = Network::from_argument(a, 0)?;
+            let number = a.integer(1)?;
             let offset = u128::from(number.unsigned_abs());
             let size = network.host_mask();
             let is_inside = if number < 0 { offset - 1 <= size } else { offset <= size };
@@ -41,10 +42,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &["prefix", "newbits", "number"],
         "Returns the subnet with this number. Its prefix is longer by `newbits`.",
         |a| {
-            let (network, number) = (
-                Network::from_argument(a, 0)?,
-                u128::try_from(a.integer(2)?).map_err(|_| "`number` must not be negative")?,
-            );
+            let network = Network::from_argument(a, 0)?;
+            let number =
+                u128::try_from(a.integer(2)?).map_err(|_| "`number` must not be negative")?;
             let subnet = network.first_subnet(a, 1)?;
             if number.checked_shr(subnet.length - network.length).unwrap_or(0) > 0 {
                 return Err("the network does not have so many subnets".to_owned());
@@ -59,7 +59,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &["prefix"],
         "Returns one subnet after the other. Each prefix is longer by the next of `newbits`.",
         |a| {
-            let (network, mut subnets) = (Network::from_argument(a, 0)?, Vec::new());
+            let network = Network::from_argument(a, 0)?;
+            let mut subnets = Vec::new();
             let mut next = Some(network.start);
             for index in 1..a.count() {
                 let subnet = network.first_subnet(a, index)?;
@@ -83,7 +84,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &["prefix", "address"],
         "Returns true if the network contains an address or another network.",
         |a| {
-            let (network, text) = (Network::from_argument(a, 0)?, a.text(1)?);
+            let network = Network::from_argument(a, 0)?;
+            let text = a.text(1)?;
             let inner = Network::parse(text).or_else(|| {
                 Network::parse(&format!("{text}/{}", if text.contains(':') { 128 } else { 32 }))
             });

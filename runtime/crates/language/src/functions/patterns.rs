@@ -60,7 +60,9 @@ fn check_searched_text(text: &str) -> Result<&str, String> {
 }
 
 fn replace(a: &FunctionArguments<'_>) -> FunctionResult {
-    let (string, search, replacement) = (a.text(0)?, a.text(1)?, a.text(2)?);
+    let string = a.text(0)?;
+    let search = a.text(1)?;
+    let replacement = a.text(2)?;
     let mut text = BoundedText::default();
     let pattern = search.strip_prefix('/').and_then(|rest| rest.strip_suffix('/'));
     let mut last = 0;

@@ -46,7 +46,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &["values", "keys", "searched"],
         "Returns the elements of `values` for which the element of `keys` at the same index is in `searched`.",
         |a| {
-            let (values, searched) = (a.list(0)?, keys(a.list(2)?)?);
+            let values = a.list(0)?;
+let searched = keys(a.list(2)?)?;
             let of = a.list(1)?;
             if values.len() != of.len() {
                 return Err("`values` and `keys` must have the same length".to_owned());

@@ -92,7 +92,8 @@ fn indent(a: &FunctionArguments<'_>) -> FunctionResult {
 }
 
 fn split(a: &FunctionArguments<'_>) -> FunctionResult {
-    let (separator, text) = (a.text(0)?, a.text(1)?);
+    let separator = a.text(0)?;
+    let text = a.text(1)?;
     let parts: Vec<&str> = match separator {
         "" => text.graphemes(true).collect(),
         _ => text.split(separator).collect(),
@@ -121,7 +122,8 @@ fn join(a: &FunctionArguments<'_>) -> FunctionResult {
 
 fn substr(a: &FunctionArguments<'_>) -> FunctionResult {
     let characters: Vec<&str> = a.text(0)?.graphemes(true).collect();
-    let (offset, length) = (a.integer(1)?, a.integer(2)?);
+    let offset = a.integer(1)?;
+    let length = a.integer(2)?;
     let count = characters.len() as i64;
     let start = if offset < 0 { (count + offset).max(0) } else { offset.min(count) };
     let end = match length {

@@ -30,8 +30,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &["time", "duration"],
         "Adds a duration, such as `1h30m` or `-10s`, to a time.",
         |a| {
-            let (moment, failed) =
-                (OffsetTime::from_argument(a, 0)?, "the result is beyond the year 9999");
+            let moment = OffsetTime::from_argument(a, 0)?;
+            let failed = "the result is beyond the year 9999";
             let duration = if a.text(1)? == "0" { "0s" } else { a.text(1)? };
             let duration: SignedDuration = duration
                 .parse()
@@ -76,13 +76,14 @@ impl OffsetTime {
 
     fn parse(text: &str) -> Option<Self> {
         let pieces = Pieces::parse(text).ok()?;
-        let (local, offset) =
-            (pieces.date().to_datetime(pieces.time()?), pieces.to_numeric_offset()?);
+        let local = pieces.date().to_datetime(pieces.time()?);
+        let offset = pieces.to_numeric_offset()?;
         Some(Self { timestamp: offset.to_timestamp(local).ok()?, local, offset })
     }
 
     fn write(&self, spec: &str) -> FunctionResult {
-        let (mut text, mut rest) = (BoundedText::default(), spec);
+        let mut text = BoundedText::default();
+        let mut rest = spec;
         while let Some(first) = rest.chars().next() {
             if let Some(after) = rest.strip_prefix("''") {
                 text.push("'")?;
@@ -93,9 +94,10 @@ impl OffsetTime {
                 rest = copy_quoted_text(&rest[1..], &mut text)?;
                 continue;
             }
-            let length = match first.is_ascii_alphabetic() {
-                true => rest.len() - rest.trim_start_matches(first).len(),
-                false => first.len_utf8(),
+            let length = if first.is_ascii_alphabetic() {
+                rest.len() - rest.trim_start_matches(first).len()
+            } else {
+                first.len_utf8()
             };
             let (part, after) = rest.split_at(length);
             rest = after;
@@ -140,7 +142,8 @@ impl OffsetTime {
 
     fn format_zone(&self, letters: &str) -> String {
         let seconds = self.offset.seconds();
-        let (sign, minutes) = (if seconds < 0 { '-' } else { '+' }, seconds.unsigned_abs() / 60);
+        let sign = if seconds < 0 { '-' } else { '+' };
+        let minutes = seconds.unsigned_abs() / 60;
         match letters {
             "Z" if seconds == 0 => "Z".to_owned(),
             "ZZZ" if seconds == 0 => "UTC".to_owned(),

@@ -15,10 +15,8 @@ pub(super) const FUNCTIONS: &[Function] = &[Function::new(
 
 fn compare<'v>(mut left: &'v str, mut right: &'v str) -> Ordering {
     while !left.is_empty() || !right.is_empty() {
-        let (words, numbers) = (
-            take_prefixes(&mut left, &mut right, false),
-            take_prefixes(&mut left, &mut right, true),
-        );
+        let words = take_prefixes(&mut left, &mut right, false);
+        let numbers = take_prefixes(&mut left, &mut right, true);
         let by_words = character_ranks(words.0).cmp(character_ranks(words.1));
         let by_numbers = || {
             let [left, right] = [numbers.0, numbers.1].map(|digits| digits.trim_start_matches('0'));

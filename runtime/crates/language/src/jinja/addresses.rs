@@ -42,7 +42,8 @@ fn apply_to_address(name: &str, input: &JinjaValue, query: &str) -> JinjaResult 
     let network = network.ok_or("this form of a prefix is not supported")?;
     let prefix = network.prefix_len();
     let suffix = length.map(|length| format!("/{length}")).unwrap_or_default();
-    let (is_network, is_large) = (network.network() == address && prefix < bits, prefix + 1 < bits);
+    let is_network = network.network() == address && prefix < bits;
+    let is_large = prefix + 1 < bits;
     Ok(match (name, query) {
         ("ipv4" | "ipv6", _) if (name == "ipv4") != (bits == 32) => false.into(),
         ("ipwrap", "") if bits == 128 => format!("[{address}]{suffix}").into(),

@@ -100,8 +100,8 @@ pub(super) fn to_json(name: &str, input: &JinjaValue, arguments: &JinjaArguments
         }
         None => (if indent.is_some() { "," } else { ", " }.to_owned(), ": ".to_owned()),
     };
-    let (sorts_keys, is_ascii) =
-        (sorts_keys.or(name != "to_json").is_true()?, is_ascii.or(true).is_true()?);
+    let sorts_keys = sorts_keys.or(name != "to_json").is_true()?;
+    let is_ascii = is_ascii.or(true).is_true()?;
     let json = JsonStyle { indent, sorts_keys, is_ascii, comma, colon }.write(input, 0)?;
     // Jinja's own filter is meant for HTML.
     let unsafe_characters = if name == "tojson" { "<>&'" } else { "" };
@@ -196,8 +196,8 @@ static PLAIN_TYPES: LazyLock<RegexSet> = LazyLock::new(|| {
         r"(\.[0-9]*)?([ \t]*(Z|[-+][0-9]{1,2}(:[0-9]{2})?))?"
     );
     let float = r"([-+]?[0-9][0-9_]*\.[0-9_]*|\.[0-9][0-9_]*)([eE][-+][0-9]+)?";
-    let (yes, no) =
-        ("yes|Yes|YES|true|True|TRUE|on|On|ON", "no|No|NO|false|False|FALSE|off|Off|OFF");
+    let yes = "yes|Yes|YES|true|True|TRUE|on|On|ON";
+    let no = "no|No|NO|false|False|FALSE|off|Off|OFF";
     let patterns =
         ["~|null|Null|NULL|", yes, no, "[-+]?(0|[1-9][0-9_]*)", "[-+]?0[0-7_]+", float, other];
     RegexSet::new(patterns.map(|pattern| format!("^({pattern})$"))).expect("valid")

@@ -170,7 +170,8 @@ impl<'t> Interpreter<'t> {
     }
 
     fn constant(&self, constant: &ast::Spanned<ast::Const>) -> JinjaResult {
-        let (value, span) = (&constant.value, constant.span());
+        let value = &constant.value;
+        let span = constant.span();
         if let Some(text) = value.as_str() {
             let source = self
                 .source_from(span)

@@ -16,7 +16,8 @@ pub(super) fn short_name(name: &str) -> &str {
 }
 
 pub(super) fn apply(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
-    let (name, input) = (short_name(name), if input.is_omitted() { &"".into() } else { input });
+    let name = short_name(name);
+    let input = if input.is_omitted() { &"".into() } else { input };
     let result = match name {
         "default" | "d" => {
             let [default, replaces_false] = arguments.bind(["default_value", "boolean"])?;
@@ -212,7 +213,8 @@ fn round(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [precision, method] = arguments.bind(["precision", "method"])?;
     let precision = u8::try_from(precision.or(0_i64).integer()?)
         .map_err(|_| "the precision is not supported")?;
-    let (number, scale) = (input.float()?, 10_f64.powi(precision.into()));
+    let number = input.float()?;
+    let scale = 10_f64.powi(precision.into());
     Ok(match (method.or("common").text()?, input) {
         // Python rounds the exact value, with ties to the even digit. So does this format.
         ("common", JinjaValue::Float(_)) => {
@@ -238,7 +240,8 @@ fn indent(text: &str, arguments: &JinjaArguments) -> JinjaResult {
         .text()
         .map(str::to_owned)
         .or_else(|_| width.or(4_i64).count().map(|width| " ".repeat(width)))?;
-    let (indents_first, indents_blank) = (indents_first.flag()?, indents_blank.flag()?);
+    let indents_first = indents_first.flag()?;
+    let indents_blank = indents_blank.flag()?;
     let lines =
         methods::split_lines(&format!("{text}\n")).into_iter().enumerate().map(|(index, line)| {
             let is_indented =
@@ -268,15 +271,14 @@ fn comment(text: &str, arguments: &JinjaArguments) -> JinjaResult {
         "xml" => ["<!--", " - ", "-->"],
         _ => return Err("unknown style".to_owned()),
     };
-    let (beginning, decoration, end) = (
-        beginning.or(usual[0]).string()?,
-        decoration.or(usual[1]).string()?,
-        end.or(usual[2]).string()?,
-    );
+    let beginning = beginning.or(usual[0]).string()?;
+    let decoration = decoration.or(usual[1]).string()?;
+    let end = end.or(usual[2]).string()?;
     let bare = decoration.trim_end();
-    let (prefix, postfix) = (prefix.or(bare).string()?, postfix.or(bare).string()?);
+    let prefix = prefix.or(bare).string()?;
+    let postfix = postfix.or(bare).string()?;
     let body = format!("{decoration}{}", text.replace('\n', &format!("\n{decoration}")));
-    let mut lines = Vec::from_iter((!beginning.is_empty()).then_some(beginning));
+    let mut lines: Vec<_> = (!beginning.is_empty()).then_some(beginning).into_iter().collect();
     if !prefix.is_empty() {
         lines.extend(vec![
             if prefix == "\n" { String::new() } else { prefix };

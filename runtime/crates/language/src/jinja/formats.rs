@@ -26,7 +26,8 @@ fn replace_each(
     text: &str,
     mut replace: impl FnMut(&Captures<'_>) -> JinjaResult<String>,
 ) -> JinjaResult<String> {
-    let (mut result, mut end) = (String::new(), 0);
+    let mut result = String::new();
+    let mut end = 0;
     for captures in pattern.captures_iter(text) {
         let whole = captures.get_match();
         result += &text[end..whole.start()];
@@ -89,7 +90,8 @@ pub(super) fn format_braces(format: &str, arguments: &JinjaArguments) -> JinjaRe
             }
             value => value,
         };
-        let (has_zeros, is_number) = (group(spec, "flags").contains('0'), value.float().is_ok());
+        let has_zeros = group(spec, "flags").contains('0');
+        let is_number = value.float().is_ok();
         let fill = Some(group(spec, "fill"))
             .filter(|fill| !fill.is_empty())
             .unwrap_or(if has_zeros { "0" } else { " " });

@@ -182,7 +182,8 @@ fn split(text: &str, is_from_end: bool, arguments: &JinjaArguments) -> JinjaResu
         }
         (None, true) if parts < usize::MAX => return Err("`maxsplit` needs a separator".to_owned()),
         (None, _) => {
-            let (mut words, mut rest) = (Vec::new(), text.trim_start_matches(is_space));
+            let mut words = Vec::new();
+            let mut rest = text.trim_start_matches(is_space);
             while !rest.is_empty() {
                 let split = if words.len() + 1 < parts { rest.split_once(is_space) } else { None };
                 let (word, after) = split.unwrap_or((rest, ""));
@@ -236,7 +237,8 @@ pub(super) fn call_string_method(
         }
         "ljust" | "rjust" | "center" | "zfill" => {
             let [width, fill] = arguments.bind(["width", "fillchar"])?;
-            let (width, fill) = (width.count()?, fill.or(if name == "zfill" { "0" } else { " " }));
+            let width = width.count()?;
+            let fill = fill.or(if name == "zfill" { "0" } else { " " });
             let missing = width.saturating_sub(text.chars().count());
             let before = match name {
                 "ljust" => 0,

@@ -17,7 +17,8 @@ fn compile(
         .map_or("", |(flags, _)| flags);
     let is_multiline =
         multiline.flag()? || flags.contains('m') && flags.chars().all(|c| c.is_ascii_lowercase());
-    let (mut rewritten, mut characters) = (String::new(), pattern.chars());
+    let mut rewritten = String::new();
+    let mut characters = pattern.chars();
     // Length of `rewritten` at the first member of the open class.
     let mut class_start = None;
     while let Some(c) = characters.next() {
@@ -56,7 +57,8 @@ fn regex_error_message(error: fancy_regex::Error) -> String {
 fn find_all<'t>(mut builder: RegexBuilder, text: &'t str) -> JinjaResult<Vec<Captures<'t, str>>> {
     let pattern = builder.build().map_err(regex_error_message)?;
     let mut not_empty: Option<Option<Regex>> = None;
-    let (mut matches, mut position) = (Vec::new(), 0);
+    let mut matches = Vec::new();
+    let mut position = 0;
     let range = |captures: &Captures<'_, str>| captures.get(0).map_or(0..0, |whole| whole.range());
     while let Some(captures) =
         pattern.captures_from_pos(text, position).map_err(regex_error_message)?
@@ -96,7 +98,8 @@ fn group<'t>(captures: &Captures<'t, str>, name: &str) -> JinjaResult<Option<&'t
 
 /// Returns the replacement with its groups, `\1` and `\g<name>`, and its escapes.
 fn expand(replacement: &str, captures: &Captures<'_, str>) -> JinjaResult<String> {
-    let (mut expanded, mut rest) = (String::new(), replacement);
+    let mut expanded = String::new();
+    let mut rest = replacement;
     while let Some((before, after)) = rest.split_once('\\') {
         let digits = after.bytes().take_while(u8::is_ascii_digit).count();
         let named = after.strip_prefix("g<").and_then(|name| name.split_once('>'));
@@ -121,9 +124,10 @@ fn expand(replacement: &str, captures: &Captures<'_, str>) -> JinjaResult<String
 pub(super) fn replace(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [pattern, replacement, ignores_case, multiline, count] =
         arguments.bind(["pattern", "replacement", "ignorecase", "multiline", "count"])?;
-    let (text, count) =
-        (input.string()?, Some(count.or(0_i64).count()?).filter(|count| *count > 0));
-    let (mut replaced, mut end) = (String::new(), 0);
+    let text = input.string()?;
+    let count = Some(count.or(0_i64).count()?).filter(|count| *count > 0);
+    let mut replaced = String::new();
+    let mut end = 0;
     for captures in find_all(compile(&pattern, &ignores_case, &multiline)?, &text)?
         .iter()
         .take(count.unwrap_or(usize::MAX))
@@ -137,8 +141,8 @@ pub(super) fn replace(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaRe
 
 pub(super) fn search(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [ignores_case, multiline] = arguments.options().bind(["ignorecase", "multiline"])?;
-    let (text, (pattern, groups)) =
-        (input.string()?, arguments.positional.split_first().ok_or("expected a pattern")?);
+    let text = input.string()?;
+    let (pattern, groups) = arguments.positional.split_first().ok_or("expected a pattern")?;
     let pattern =
         compile(pattern, &ignores_case, &multiline)?.build().map_err(regex_error_message)?;
     let Some(captures) = pattern.captures(text.as_str()).map_err(regex_error_message)? else {

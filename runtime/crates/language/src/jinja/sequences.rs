@@ -175,7 +175,8 @@ fn group_by(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaRes
 
 /// Returns the first item for each key.
 fn distinct(items: Vec<JinjaValue>, key: impl Fn(&JinjaValue) -> JinjaResult) -> JinjaResult {
-    let (mut keys, mut retained) = (Vec::new(), Vec::new());
+    let mut keys = Vec::new();
+    let mut retained = Vec::new();
     for item in items {
         let key = key(&item)?;
         if position(&keys, &key)?.is_none() {
@@ -198,7 +199,8 @@ fn unique(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResul
 /// Keeps the order of the inputs. In Ansible, the order of strings changes from run to run.
 fn set_operation(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [other] = arguments.bind(["b"])?;
-    let (left, right) = (input.items()?, other.items()?);
+    let left = input.items()?;
+    let right = other.items()?;
     let mut retained = Vec::new();
     for item in left.iter().chain(&right) {
         let is_included =
@@ -243,11 +245,13 @@ fn map(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
 }
 
 fn select(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
-    let (path, arguments) = match name.ends_with("attr") {
-        true => arguments.split_first().ok_or("expected the name of an attribute")?,
-        false => (&JinjaValue::None, arguments.clone()),
+    let (path, arguments) = if name.ends_with("attr") {
+        arguments.split_first().ok_or("expected the name of an attribute")?
+    } else {
+        (&JinjaValue::None, arguments.clone())
     };
-    let (test, mut retained) = (arguments.split_first(), Vec::new());
+    let test = arguments.split_first();
+    let mut retained = Vec::new();
     for item in items_or_none(input)? {
         let value = member_at_path(&item, path)?;
         let passes = test.as_ref().map_or_else(
@@ -335,7 +339,8 @@ fn merge(low: &JinjaValue, high: &JinjaValue, is_recursive: bool, lists: &str) -
 
 fn convert_pairs(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [key_name, value_name] = arguments.bind(["key_name", "value_name"])?;
-    let (key_name, value_name) = (key_name.or("key"), value_name.or("value"));
+    let key_name = key_name.or("key");
+    let value_name = value_name.or("value");
     if name == "dict2items" {
         let item = |(key, value)| Dict::of([(key_name.clone(), key), (value_name.clone(), value)]);
         return input.dict()?.pairs().into_iter().map(item).collect();

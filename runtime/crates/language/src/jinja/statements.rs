@@ -169,7 +169,8 @@ impl<'t> Interpreter<'t> {
         let caller = std::mem::replace(&mut self.position, (name, 1));
         self.call_depth += 1;
         let result = run(self)?;
-        (self.position, self.call_depth) = (caller, self.call_depth - 1);
+        self.call_depth -= 1;
+        self.position = caller;
         Ok(result)
     }
 
@@ -311,7 +312,8 @@ impl<'t> Interpreter<'t> {
         filter: Option<&'t Expr<'t>>,
         scope: &Rc<JinjaScope>,
     ) -> JinjaResult {
-        let (inner, parent) = (scope.inner(), self.layout.parent.take());
+        let inner = scope.inner();
+        let parent = self.layout.parent.take();
         let text = self.capture(|this| this.run(body, &inner))?;
         self.layout.parent = parent;
         let Some(filter) = filter else { return Ok(text) };
@@ -340,8 +342,8 @@ impl<'t> Interpreter<'t> {
         }
         for (index, (_, inner)) in items.iter().enumerate() {
             self.step(each.iter.span())?;
-            let (length, neighbour) =
-                (items.len(), |index: usize| items.get(index).map(|(item, _)| item.clone()));
+            let length = items.len();
+            let neighbour = |index: usize| items.get(index).map(|(item, _)| item.clone());
             let numbers = [
                 ("index", index + 1),
                 ("index0", index),
@@ -430,7 +432,8 @@ impl<'t> Interpreter<'t> {
             }
             Callable::Macro(template, definition, scope) => (template, definition, scope.inner()),
         };
-        let (mut positional, mut named) = (arguments.positional.into_iter(), arguments.named);
+        let mut positional = arguments.positional.into_iter();
+        let mut named = arguments.named;
         let mut take = |name: &str| {
             named.iter().position(|(keyword, _)| keyword == name).map(|index| named.remove(index).1)
         };

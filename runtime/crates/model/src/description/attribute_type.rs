@@ -169,9 +169,10 @@ impl AttributeType {
             }
             (Self::Union(types), _) => {
                 let fitting = || types.iter().filter(|of| of.accepts(value));
-                match fitting().any(|of| !of.holds_addresses()) {
-                    true => Vec::new(),
-                    false => fitting().next().map(|of| of.addresses(value)).unwrap_or_default(),
+                if fitting().any(|of| !of.holds_addresses()) {
+                    Vec::new()
+                } else {
+                    fitting().next().map(|of| of.addresses(value)).unwrap_or_default()
                 }
             }
             _ => Vec::new(),

@@ -371,7 +371,8 @@ mod tests {
     /// Returns one expression of each kind that a catalog can hold.
     fn samples() -> Vec<Expression> {
         let each = |form, condition| {
-            let (key, value) = (Some("k".to_owned()), "v".to_owned());
+            let key = Some("k".to_owned());
+            let value = "v".to_owned();
             at(ExpressionKind::For(Box::new(ForExpression {
                 key,
                 value,

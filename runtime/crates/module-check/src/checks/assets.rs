@@ -118,7 +118,8 @@ fn check_unknown_slot(probe: &Probe<'_>, subject: &CompiledSample) {
 /// the name of the asset is then that of a secret slot.
 fn check_sensitive_content(probe: &Probe<'_>, subject: &CompiledSample) {
     let mut desired = subject.compiled.desired.clone();
-    let (mut assigned, mut names) = (BTreeSet::new(), Vec::new());
+    let mut assigned = BTreeSet::new();
+    let mut names = Vec::new();
     for (index, request) in subject.compiled.assets.iter().enumerate() {
         let secret = format!("{}/{}#{index}", subject.sample.name, request.attribute);
         let asset = match (&request.source, secret.parse()) {

@@ -46,9 +46,10 @@ fn check_attributes(resource: &Resource, description: &Description) -> Result<()
     for (block, attributes) in resource.state.deferred_parts() {
         let known = description.attributes_of(block.map(|block| block.name.as_str()));
         for (name, expression) in attributes {
-            let reason = match known.iter().any(|attribute| attribute.name == *name) {
-                true => check_node_expression(expression).err().map(|error| error.to_string()),
-                false => Some("unknown attribute".to_owned()),
+            let reason = if known.iter().any(|attribute| attribute.name == *name) {
+                check_node_expression(expression).err().map(|error| error.to_string())
+            } else {
+                Some("unknown attribute".to_owned())
             };
             if let Some(reason) = reason {
                 let within = block.map_or_else(String::new, |block| format!("{}.", block.name));
@@ -67,9 +68,10 @@ pub(super) fn check_options(
     attributes: &BTreeMap<String, Expression>,
 ) -> Result<(), AdmissionError> {
     for (name, expression) in attributes {
-        let reason = match provider.options.iter().any(|option| option.name == *name) {
-            true => check_node_expression(expression).err().map(|error| error.to_string()),
-            false => Some("unknown provider option".to_owned()),
+        let reason = if provider.options.iter().any(|option| option.name == *name) {
+            check_node_expression(expression).err().map(|error| error.to_string())
+        } else {
+            Some("unknown provider option".to_owned())
         };
         if let Some(reason) = reason {
             return Err(invalid_attribute(resource, &format!("{}.{name}", provider.name), reason));
@@ -123,7 +125,8 @@ fn check_blocks(resource: &Resource, description: &Description) -> Result<(), Ad
     let parts = resource.state.deferred_parts();
     let mut declared_blocks: BTreeSet<(&str, Option<&str>)> = BTreeSet::new();
     for block in parts.iter().filter_map(|(block, _)| *block) {
-        let (name, label) = (block.name.as_str(), block.label.as_deref());
+        let name = block.name.as_str();
+        let label = block.label.as_deref();
         let Some(described) = description.block(name) else {
             return Err(invalid_attribute(resource, name, "unknown block".into()));
         };

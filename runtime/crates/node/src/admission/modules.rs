@@ -37,7 +37,8 @@ pub(super) fn decide(
     signed: &SignedModules,
     policy: &Policy,
 ) -> Result<BTreeMap<TypeName, ComponentGrant>, AdmissionError> {
-    let (mut granted, mut refusals) = (BTreeMap::new(), Vec::new());
+    let mut granted = BTreeMap::new();
+    let mut refusals = Vec::new();
     for (name, required) in required_access::by_type(catalog) {
         let digest = catalog.modules[name].component;
         let identity = ModuleIdentity {
@@ -164,7 +165,8 @@ pub fn stored_module(
     policy: &Policy,
     engine: &Engine,
 ) -> Option<AdmittedModule> {
-    let (digest, metadata) = (ComponentDigest::of(bytes), ModuleMetadata::verified(bytes).ok()?);
+    let digest = ComponentDigest::of(bytes);
+    let metadata = ModuleMetadata::verified(bytes).ok()?;
     let identity = ModuleIdentity {
         name,
         digest,

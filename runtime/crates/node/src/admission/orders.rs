@@ -80,7 +80,8 @@ pub(super) fn check_subscriptions(catalog: &Catalog) -> Result<(), AdmissionErro
         .find(|edge| edge.reason.is_subscription() && unrefreshable.contains(&edge.dependent));
     match invalid_edge {
         Some(Edge { prerequisite, dependent, .. }) => {
-            let (prerequisite, subscriber) = (prerequisite.clone(), dependent.clone());
+            let prerequisite = prerequisite.clone();
+            let subscriber = dependent.clone();
             Err(AdmissionError::Order(OrderError::NoRefresh { prerequisite, subscriber }))
         }
         None => Ok(()),
@@ -108,7 +109,8 @@ pub(super) fn check_reads(catalog: &Catalog, modules: &Modules) -> Result<(), Ad
                     });
                 }
                 if !references.contains(&(read, &resource.id)) {
-                    let (prerequisite, dependent) = (read.clone(), resource.id.clone());
+                    let prerequisite = read.clone();
+                    let dependent = resource.id.clone();
                     return Err(AdmissionError::Order(OrderError::Unordered {
                         prerequisite,
                         dependent,

@@ -15,13 +15,16 @@ pub fn by_type(catalog: &Catalog) -> BTreeMap<&TypeName, BTreeSet<RequiredAccess
     let mut required: BTreeMap<&TypeName, Vec<RequiredAccess>> =
         catalog.modules.keys().map(|name| (name, Vec::new())).collect();
     for resource in &catalog.resources {
-        let mut access = Vec::from_iter(of_resource(resource));
+        let mut access: Vec<_> = of_resource(resource).collect();
         // A path that the resource writes is also claimed.
         access.dedup();
         required.entry(&resource.id.type_name).or_default().extend(access);
     }
     // Sorting once is faster than inserting one by one.
-    required.into_iter().map(|(name, access)| (name, BTreeSet::from_iter(access))).collect()
+    required
+        .into_iter()
+        .map(|(name, access)| (name, access.into_iter().collect::<BTreeSet<_>>()))
+        .collect()
 }
 
 /// Returns the access that a provider requires: that of all resources that it may serve, and what
@@ -133,7 +136,8 @@ mod tests {
             let effect =
                 Effect { domain: "user".into(), key: "eve".into(), actions, qualifier: None };
 
-            let (effects, claims) = ([effect], [claim.clone()]);
+            let effects = [effect];
+            let claims = [claim.clone()];
             let mut required = from_effects_and_claims(&effects, &claims);
             let has_hold = required.any(|access| matches!(access, RequiredAccess::Hold { .. }));
             assert_eq!(has_hold, needs_hold, "{action}");

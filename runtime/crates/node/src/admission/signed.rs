@@ -106,7 +106,7 @@ impl SignedModules {
         let is_higher = |metadata: &&ModuleMetadata| {
             versions.get(&identity(metadata)) < Some(&metadata.version)
         };
-        let higher = Vec::from_iter(self.0.values().filter(is_higher));
+        let higher: Vec<_> = self.0.values().filter(is_higher).collect();
         if !higher.is_empty() {
             versions.extend(
                 higher.into_iter().map(|metadata| (identity(metadata), metadata.version.clone())),

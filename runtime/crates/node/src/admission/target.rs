@@ -31,7 +31,7 @@ fn difference(path: &str, expected: &Json, facts: &Facts) -> Option<FactDifferen
 
 /// Returns the fact at a dotted path, or null if there is none. An empty path returns all facts.
 fn fact_at_path(all: &Facts, path: &str) -> Json {
-    all.get(path.split('.').filter(|_| !path.is_empty())).unwrap_or(Json::Null)
+    all.get(path.split_terminator('.')).unwrap_or(Json::Null)
 }
 
 #[cfg(test)]

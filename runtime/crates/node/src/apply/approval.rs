@@ -18,8 +18,9 @@ use crate::resolve::ResolvedResource;
 /// there.
 pub(super) fn change_stamp(node: &Arc<Node>, path: &Key) -> Option<String> {
     node.file_stamp(&path.0).or_else(|| {
-        let (reader, mut paths, mut listed) =
-            (Retirement::new(node, "", &[]), vec![path.0.clone()], 0);
+        let reader = Retirement::new(node, "", &[]);
+        let mut paths = vec![path.0.clone()];
+        let mut listed = 0;
         while let Some(directory) = paths.get(listed) {
             paths.extend(reader.entries(directory));
             listed += 1;

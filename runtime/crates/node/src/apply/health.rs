@@ -24,7 +24,7 @@ pub(super) fn check_resource(
     when: Option<HealthTime>,
     report: &mut ResourceReport,
 ) {
-    let due = Vec::from_iter(checks.iter().filter(|check| check.when == when).cloned());
+    let due: Vec<_> = checks.iter().filter(|check| check.when == when).cloned().collect();
     // No service runs while an image is built.
     if due.is_empty() || run.builds_image {
         return;

@@ -103,7 +103,8 @@ impl PlannedFiles {
         is_selected: impl Fn(&ResourceId) -> bool,
     ) -> (Vec<PlannedObject>, Vec<ResourceId>) {
         let resources = self.objects.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut objects, mut unknown) = (Vec::new(), Vec::new());
+        let mut objects = Vec::new();
+        let mut unknown = Vec::new();
         for (id, known) in resources.iter().filter(|(id, _)| is_selected(id)) {
             match known {
                 Some(known) => objects.extend(known.iter().cloned()),
@@ -124,7 +125,7 @@ fn needed_makers(
     for edge in &catalog.edges {
         prerequisites.entry(&edge.dependent).or_default().push(&edge.prerequisite);
     }
-    let ids = BTreeSet::from_iter(makers.iter().map(|maker| &maker.id));
+    let ids: BTreeSet<_> = makers.iter().map(|maker| &maker.id).collect();
     let effects =
         makers.iter().flat_map(|maker| maker.effects.iter().map(|effect| (&maker.id, effect)));
     let paths: BTreeMap<&[u8], &ResourceId> = effects
@@ -132,7 +133,8 @@ fn needed_makers(
         .map(|(id, effect)| (effect.key.0.as_slice(), id))
         .collect();
     let of_resource = |id: &ResourceId, objects: &[PlannedObject]| {
-        let (mut earlier, mut next) = (BTreeSet::new(), vec![id]);
+        let mut earlier = BTreeSet::new();
+        let mut next = vec![id];
         while let Some(id) = next.pop() {
             next.extend(
                 prerequisites

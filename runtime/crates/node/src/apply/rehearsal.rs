@@ -54,7 +54,7 @@ pub(super) fn excuse_failure(resolved: &ResolvedResource, report: &mut ResourceR
     // The failure may have another cause, so the operator still sees it.
     let failure =
         report.failure.take().into_iter().flat_map(|failure| [Some(failure.message), failure.hint]);
-    let texts = Vec::from_iter(failure.flatten().chain(report.reason.take()));
+    let texts: Vec<_> = failure.flatten().chain(report.reason.take()).collect();
     report.log.extend(texts.into_iter().map(|text| format!("in the copy: {text}")));
     report.health = None;
     Ending::NotRehearsed(reason.to_owned()).write_to(report);

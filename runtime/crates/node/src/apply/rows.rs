@@ -70,9 +70,10 @@ impl<'c> RowJoin<'c> {
         let catalog = &admitted.catalog;
         let positions: HashMap<_, _> =
             catalog.resources.iter().map(|resource| &resource.id).zip(0..).collect();
-        let mut rows = Vec::from_iter(catalog.resources.iter().map(|_| Row::default()));
+        let mut rows: Vec<_> = catalog.resources.iter().map(|_| Row::default()).collect();
         for edge in &catalog.edges {
-            let (first, then) = (positions[&edge.prerequisite], positions[&edge.dependent]);
+            let first = positions[&edge.prerequisite];
+            let then = positions[&edge.dependent];
             rows[then].prerequisites.push(first);
             let subscriber = &catalog.resources[then];
             if edge.reason.is_subscription() && subscriber.state != CatalogState::Skipped {

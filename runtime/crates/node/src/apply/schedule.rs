@@ -152,7 +152,7 @@ mod tests {
 
     fn rows(names: &[&str], edges: &[(&str, &str)]) -> Vec<Row> {
         let position = |name| names.iter().position(|other| other == name).unwrap();
-        let mut rows = Vec::from_iter(names.iter().map(|_| Row::default()));
+        let mut rows: Vec<_> = names.iter().map(|_| Row::default()).collect();
         for (first, then) in edges {
             rows[position(then)].prerequisites.push(position(first));
         }

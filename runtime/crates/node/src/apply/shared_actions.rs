@@ -54,7 +54,8 @@ mod tests {
     #[tokio::test]
     async fn one_action_serves_earlier_checks() {
         let shared_actions = SharedActions::default();
-        let (early, also_early) = (shared_actions.now(), shared_actions.now());
+        let early = shared_actions.now();
+        let also_early = shared_actions.now();
         let mut permit = shared_actions.take("reload", early).await.expect("the first delivers");
         permit.begin();
         drop(permit);

@@ -26,7 +26,8 @@ impl Subscriptions {
     pub fn new(edges: &[Edge], open: &[OpenObligation]) -> Self {
         let mut subscriptions = Self::default();
         for edge in edges.iter().filter(|edge| edge.reason.is_subscription()) {
-            let (source, subscriber) = (edge.prerequisite.clone(), edge.dependent.clone());
+            let source = edge.prerequisite.clone();
+            let subscriber = edge.dependent.clone();
             subscriptions.subscribers.entry(source.clone()).or_default().insert(subscriber.clone());
             subscriptions.sources.entry(subscriber).or_default().insert(source);
         }

@@ -345,8 +345,9 @@ impl Walk<'_> {
             self.stop();
         }
         while !self.stopping && !self.runs_exclusive {
-            let (catalog, edited, runs_command) =
-                (self.catalog, &self.objects_being_edited, self.runs_command);
+            let catalog = self.catalog;
+            let edited = &self.objects_being_edited;
+            let runs_command = self.runs_command;
             let is_free = |index| {
                 edited_objects(catalog, index).all(|file| !edited.contains(file))
                     && !(runs_command && runs_alone(&catalog.resources[index]))

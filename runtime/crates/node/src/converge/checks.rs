@@ -66,7 +66,7 @@ impl Convergence<'_> {
                 format!("{} can run only on {}", quoted_list(parts), quoted_list(listed))
             });
             return Err(ErrorKind::Refused
-                .error(format!("this node runs `{system}`, but {}", Vec::from_iter(reasons).join("; ")))
+                .error(format!("this node runs `{system}`, but {}", reasons.into_iter().collect::<Vec<_>>().join("; ")))
                 .hint(format!("to try anyway, write `untested_systems = [\"{system}\"]` into your `manifest` block, and read the plan"))
                 .into());
         }

@@ -118,8 +118,9 @@ impl Convergence<'_> {
         PreparedWalk { mut resolved, joined, claims_of_others, fingerprints, revocations }: PreparedWalk,
         journal: Option<JournalHandle>,
     ) -> Result<(Vec<ResourceReport>, BTreeMap<ResourceId, Premises>), NodeError> {
-        let (request, catalog, runtime) =
-            (self.request, &self.admitted.catalog, context.runtime.handle());
+        let request = self.request;
+        let catalog = &self.admitted.catalog;
+        let runtime = context.runtime.handle();
         leave_out(&request.walk.selection.left_out(catalog), catalog, &mut resolved);
         context.node.set_firewall_declarations(firewall_declarations(&resolved));
         context.node.worker_permits().add(request.walk.parallelism.max(1));

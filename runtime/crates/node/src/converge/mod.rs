@@ -236,7 +236,8 @@ impl<'r> Convergence<'r> {
         bundle: Bundle,
         observer: &'r dyn RunObserver,
     ) -> Result<Self, NodeError> {
-        let (request, started) = (session.request, now());
+        let request = session.request;
+        let started = now();
         let mut admitted = session.context.admit(bundle)?;
         Ok(Self {
             request,

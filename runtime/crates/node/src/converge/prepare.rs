@@ -198,7 +198,8 @@ impl Convergence<'_> {
         kept: &mut KeptObjects,
         settled: SettledIntents,
     ) -> Result<JoinedRecords, NodeError> {
-        let (catalog, owner) = (&*self.admitted.catalog, self.owner());
+        let catalog = &*self.admitted.catalog;
+        let owner = self.owner();
         let renamed = removals::renamed_records(view, &self.admitted, kept, &recorded)?;
         removals::record_old_objects(&mut recorded, &kept.old);
         for (from, _) in &renamed {
@@ -228,7 +229,8 @@ impl Convergence<'_> {
                 view.open_intents(Some(owner))?.into_iter().map(|intent| (intent.resource, ()));
             join.add(failed, |row, ()| row.follows_failure = true);
         }
-        let (mut created_parts, mut gone) = (BTreeSet::new(), Vec::new());
+        let mut created_parts = BTreeSet::new();
+        let mut gone = Vec::new();
         for (id, record) in recorded {
             created_parts.extend(record.removal.created_parts.iter().cloned());
             if join.row(&id).is_none()

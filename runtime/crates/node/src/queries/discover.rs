@@ -45,7 +45,7 @@ pub fn discover(node: &NodeRequest, request: &Request) -> Result<Discovery, Node
     }
     found.items.sort_by(|left, right| (left.category, &left.id).cmp(&(right.category, &right.id)));
     found.items.iter_mut().for_each(|finding| search.finish(finding));
-    found.gaps = Vec::from_iter(BTreeSet::from_iter(found.gaps));
+    found.gaps = found.gaps.into_iter().collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>();
     let host = search.context.node.facts().get(["hostname"]);
     Ok(Discovery { host: host.iter().filter_map(|name| name.as_str()).collect(), findings: found })
 }
@@ -67,7 +67,8 @@ fn is_within(id: &str, object: &str) -> bool {
 impl Search<'_> {
     /// Returns the named objects, and the selected findings.
     fn select(&self) -> Result<Listing<Finding>, NodeError> {
-        let (mut found, objects) = (Listing::<Finding>::default(), &self.request.objects);
+        let mut found = Listing::<Finding>::default();
+        let objects = &self.request.objects;
         let types = if self.request.lists { &LISTING_TYPES[..] } else { &[] };
         for (type_name, _) in types {
             let listed = self.ask(type_name, None)?;
@@ -108,7 +109,8 @@ impl Search<'_> {
 
     /// Adds the objects that the resources need, and their services, unless a manifest has them.
     fn add_related(&self, found: &mut Listing<Finding>) -> Result<(), NodeError> {
-        let (mut real_ids, mut next) = (BTreeMap::<String, Option<String>>::new(), 0);
+        let mut real_ids = BTreeMap::<String, Option<String>>::new();
+        let mut next = 0;
         while let Some(finding) = found.items.get_mut(next) {
             next += 1;
             let Some(resource) = &mut finding.resource else { continue };

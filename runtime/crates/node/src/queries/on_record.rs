@@ -214,7 +214,8 @@ fn summary(
     };
     let held_by = view.holdings(None, Some(object))?;
     if !view.has_disowned(&request.owner, object)? {
-        let (owner, object) = (request.owner.clone(), object.clone());
+        let owner = request.owner.clone();
+        let object = object.clone();
         let holds = view
             .holdings(Some(&owner), None)?
             .into_iter()
@@ -232,16 +233,16 @@ fn unknown_object(
     holds: Vec<Claim>,
     held_by: Vec<ClaimHolding>,
 ) -> NodeError {
-    let holders = Vec::from_iter(
-        held_by.iter().map(|holding| format!("`{}` of `{}`", holding.held.resource, holding.owner)),
-    );
+    let holders: Vec<_> = held_by
+        .iter()
+        .map(|holding| format!("`{}` of `{}`", holding.held.resource, holding.owner))
+        .collect();
     let mut message = format!("`{owner}` has no claim on the {} `{key}`", escape(domain));
     if !holders.is_empty() {
         message += &format!(", which is claimed by {}", holders.join(", "));
     }
-    let mut names = Vec::from_iter(
-        holds.iter().map(|claim| format!("{}:{}", escape(&claim.domain), claim.key)),
-    );
+    let mut names: Vec<_> =
+        holds.iter().map(|claim| format!("{}:{}", escape(&claim.domain), claim.key)).collect();
     names.dedup();
     let hint = suggest::one_of_addresses(
         &format!("{domain}:{key}"),

@@ -22,9 +22,10 @@ pub struct NodeStatus {
 /// # Errors
 /// If a run holds the lock, or the state or the policy cannot be used.
 pub fn status(request: &NodeRequest) -> Result<NodeStatus, NodeError> {
-    let (context, state) =
-        (RunContext::open(request)?, StateSnapshot::open(&request.location(), &request.scratch)?);
-    let (view, mut runs) = (state.view(), Vec::new());
+    let context = RunContext::open(request)?;
+    let state = StateSnapshot::open(&request.location(), &request.scratch)?;
+    let view = state.view();
+    let mut runs = Vec::new();
     request.require_policy(view)?;
     for owner in view.owners()? {
         let all = view.runs(Some(&owner), MAX_STORED_RUNS)?;

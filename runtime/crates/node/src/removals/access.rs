@@ -139,11 +139,10 @@ impl GatedAccess {
     ) -> Vec<Self> {
         let resources = &admitted.catalog.resources;
         let declared = LazyCell::new(|| {
-            Vec::from_iter(
-                resources
-                    .iter()
-                    .map(|resource| (&resource.id, with_real_paths(node, resource.all_claims()))),
-            )
+            resources
+                .iter()
+                .map(|resource| (&resource.id, with_real_paths(node, resource.all_claims())))
+                .collect::<Vec<_>>()
         });
         let of_resource = |(id, is_always_skipped): (&ResourceId, bool)| {
             let record = recorded.get(id)?;
@@ -191,7 +190,7 @@ impl GatedAccess {
     /// Returns a report for each access that no resource of the run has managed.
     pub(crate) fn unmanaged(all: &[Self], run: &[ResourceReport]) -> Vec<ResourceReport> {
         let skipped = run.iter().filter(|report| report.outcome == Outcome::Skipped);
-        let skipped = BTreeSet::from_iter(skipped.map(|report| &report.id));
+        let skipped: BTreeSet<_> = skipped.map(|report| &report.id).collect();
         let is_unmanaged = |gated: &&Self| {
             (gated.is_always_skipped || skipped.contains(&gated.id))
                 && gated.heirs.iter().all(|heir| skipped.contains(heir))

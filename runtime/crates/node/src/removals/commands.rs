@@ -34,8 +34,8 @@ pub(super) fn renamed_commands(
     let declared: BTreeSet<&ResourceId> =
         catalog.resources.iter().map(|resource| &resource.id).collect();
     let new = catalog.resources.iter().filter(|resource| !recorded.contains_key(&resource.id));
-    let mut new =
-        Vec::from_iter(new.filter_map(|resource| Some((&resource.id, effect_of(resource)?))));
+    let mut new: Vec<_> =
+        new.filter_map(|resource| Some((&resource.id, effect_of(resource)?))).collect();
     let new_address = |(id, recorded): (&ResourceId, &ResourceRecord)| {
         let last = recorded.removal.command_effect.as_ref()?;
         let position = new

@@ -147,7 +147,8 @@ mod tests {
 
     /// Builds a departure from the names of its facts.
     fn departure(facts: &str) -> Departure {
-        let (mut it, other) = (Departure::default(), "file.other".parse::<ResourceId>().unwrap());
+        let mut it = Departure::default();
+        let other = "file.other".parse::<ResourceId>().unwrap();
         for fact in facts.split_whitespace() {
             match fact {
                 "created" => it.is_created = true,

@@ -328,9 +328,13 @@ impl<'r> Survey<'r> {
     fn changed_by_hand(&self, object: Undeclared<'_>) -> impl Fn(&[u8]) -> bool + use<'_, 'r> {
         // An old object or a part has had the address of its successor.
         let removal = &object.recorded.removal;
-        let last = self.times.last_converged(&Vec::from_iter(
-            [object.id].into_iter().chain(&removal.successor).chain(&removal.former_addresses),
-        ));
+        let last = self.times.last_converged(
+            &[object.id]
+                .into_iter()
+                .chain(&removal.successor)
+                .chain(&removal.former_addresses)
+                .collect::<Vec<_>>(),
+        );
         let (converged, was_repair) = last.unwrap_or_default();
         // The undo of a repair brings the edit back.
         let is_of_undo =
@@ -346,18 +350,17 @@ impl<'r> Survey<'r> {
     /// times of its files would take a restored file for an edited one.
     pub(super) fn is_restored_tree(&self, object: Undeclared<'_>) -> bool {
         const MAX_ENTRIES: usize = 100_000;
-        let mut open = Vec::from_iter(
-            object
-                .claims
-                .iter()
-                .filter(|claim| claim.qualifier == REST_QUALIFIER)
-                .filter_map(|claim| claim.key.0.strip_suffix(b"/**").map(Vec::from)),
-        );
+        let mut open: Vec<_> = object
+            .claims
+            .iter()
+            .filter(|claim| claim.qualifier == REST_QUALIFIER)
+            .filter_map(|claim| claim.key.0.strip_suffix(b"/**").map(Vec::from))
+            .collect();
         if open.is_empty() || self.times.undos().next().is_none() {
             return false;
         }
-        let (is_changed, retirement) =
-            (self.changed_by_hand(object), Retirement::new(self.node, "", &[]));
+        let is_changed = self.changed_by_hand(object);
+        let retirement = Retirement::new(self.node, "", &[]);
         for _ in 0..MAX_ENTRIES {
             match open.pop() {
                 None => return true,

@@ -104,11 +104,13 @@ pub(super) fn claims_by_holder(
     view: &StateView,
     owner: &OwnerName,
 ) -> Result<(ClaimsOf, Vec<ClaimHolding>), NodeError> {
-    let (mut own, mut others) = (ClaimsOf::new(), Vec::new());
+    let mut own = ClaimsOf::new();
+    let mut others = Vec::new();
     for holding in view.holdings(None, None)? {
-        match holding.owner == *owner {
-            true => own.entry(holding.held.resource).or_default().push(holding.held.claim),
-            false => others.push(holding),
+        if holding.owner == *owner {
+            own.entry(holding.held.resource).or_default().push(holding.held.claim)
+        } else {
+            others.push(holding)
         }
     }
     Ok((own, others))

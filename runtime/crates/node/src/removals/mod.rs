@@ -241,9 +241,11 @@ impl Planner<'_> {
         kept: &mut KeptObjects,
     ) -> Result<(Vec<Deletion>, Vec<Note>), NodeError> {
         let Self { admitted, view, context: RunContext { node, .. }, .. } = *self;
-        let (owner, objects) =
-            (&admitted.catalog.owner, self.undeclared(inventory, &kept.old.parts));
-        let (mut deletions, mut deleted, mut notes) = (Vec::new(), Vec::new(), Vec::new());
+        let owner = &admitted.catalog.owner;
+        let objects = self.undeclared(inventory, &kept.old.parts);
+        let mut deletions = Vec::new();
+        let mut deleted = Vec::new();
+        let mut notes = Vec::new();
         if objects.is_empty() {
             return Ok((deletions, notes));
         }
@@ -258,7 +260,8 @@ impl Planner<'_> {
             &last_apply,
         );
         for object in objects {
-            let (id, claim) = (object.id, own_claim(object.id, object.claims));
+            let id = object.id;
+            let claim = own_claim(object.id, object.claims);
             let mut departure = survey.departure(
                 object,
                 self.modules(id).ok().map(|modules| modules.module),
@@ -334,8 +337,8 @@ impl Planner<'_> {
         let claims = deletions.iter().flat_map(|deletion| &deletion.resource.claims);
         let retirement = Retirement::new(node, "", &[]);
         let deadline = Instant::now() + Duration::from_secs(60);
-        let units_of = |claim: &Claim| match claim.domain == Domain::Package.as_str() {
-            true => {
+        let units_of = |claim: &Claim| {
+            if claim.domain == Domain::Package.as_str() {
                 // Without an answer, the service keeps its note and its last refresh.
                 let files =
                     node.files_of_package(&claim.key.to_string(), deadline).unwrap_or_default();
@@ -344,10 +347,11 @@ impl Planner<'_> {
                     .filter_map(|path| unit_at(path.as_bytes()))
                     .map(str::to_owned)
                     .collect()
+            } else {
+                retirement.units_of(&claim.key.0).into_iter().collect::<Vec<_>>()
             }
-            false => Vec::from_iter(retirement.units_of(&claim.key.0)),
         };
-        let units = BTreeSet::from_iter(claims.flat_map(units_of));
+        let units: BTreeSet<_> = claims.flat_map(units_of).collect();
         let loses_unit = |claim: &Claim| {
             claim.domain == Domain::Unit.as_str() && units.contains(&claim.key.to_string())
         };
@@ -355,9 +359,8 @@ impl Planner<'_> {
         kept.noted.extend(services.map(|(id, _)| id.clone()));
         // A service that leaves together with its files would otherwise go on serving them.
         let declared = undeclared::declared_ids(admitted);
-        let subscribers = BTreeSet::from_iter(
-            deleted.iter().flat_map(|object| &object.recorded.removal.subscribers),
-        );
+        let subscribers: BTreeSet<_> =
+            deleted.iter().flat_map(|object| &object.recorded.removal.subscribers).collect();
         let keeps_unit = |id: &ResourceId| {
             inventory.own.get(id).is_none_or(|claims| !claims.iter().any(loses_unit))
         };
@@ -456,11 +459,10 @@ impl Planner<'_> {
             object.recorded.removal.successor.as_ref().is_some_and(|new| declared.contains(new))
         };
         let count = |ids: &mut dyn Iterator<Item = &ResourceId>| {
-            BTreeSet::from_iter(ids.map(|id| whole.get(id).copied().unwrap_or(id))).len()
+            ids.map(|id| whole.get(id).copied().unwrap_or(id)).collect::<BTreeSet<_>>().len()
         };
-        let gone = BTreeSet::from_iter(
-            deleted.iter().filter(|object| !is_replaced(object)).map(|object| object.id),
-        );
+        let gone: BTreeSet<_> =
+            deleted.iter().filter(|object| !is_replaced(object)).map(|object| object.id).collect();
         let has_other_parts = |of: &ResourceId| {
             inventory.own.get(of).is_some_and(|claims| claims.iter().any(Claim::is_on_part_of_file))
         };
@@ -483,7 +485,9 @@ impl Planner<'_> {
 
     /// Returns the modules of a resource: those of the bundle, or else the built-in ones.
     fn modules(&self, id: &ResourceId) -> Result<TypeModules<'_>, String> {
-        let (admitted, context, name) = (self.admitted, self.context, &id.type_name);
+        let admitted = self.admitted;
+        let context = self.context;
+        let name = &id.type_name;
         if let Some(module) = admitted.modules.get(name) {
             return Ok(TypeModules { module, providers: admitted.providers.get(name) });
         }
@@ -525,7 +529,8 @@ impl Planner<'_> {
 
     fn last_refresh(&self, id: &ResourceId, recorded: &ResourceRecord) -> Option<Deletion> {
         let modules = self.modules(id).ok()?;
-        let (module, resource) = (modules.module, last_refresh(id, recorded, modules)?);
+        let module = modules.module;
+        let resource = last_refresh(id, recorded, modules)?;
         let is_allowed = module.grant.builtin && denial(module, &resource).is_none();
         let providers = modules.providers.cloned().unwrap_or_default();
         is_allowed.then(|| Deletion { module: module.clone(), providers, resource })
@@ -644,7 +649,8 @@ fn add_to_catalog(
     admitted: &mut AdmittedBundle,
     Deletion { module, providers, resource }: Deletion,
 ) {
-    let (catalog, name) = (Arc::make_mut(&mut admitted.catalog), &resource.id.type_name);
+    let catalog = Arc::make_mut(&mut admitted.catalog);
+    let name = &resource.id.type_name;
     catalog.modules.entry(name.clone()).or_insert(CatalogModule {
         component: module.module.digest(),
         schema_version: module.module.description().schema_version,

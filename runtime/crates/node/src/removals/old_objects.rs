@@ -72,8 +72,8 @@ pub(crate) fn may_be_respelled(old: &Claim, new: &Claim) -> bool {
 
 /// Returns true if the object is one part of a file, and no list of parts. Its claims are then names of the same part.
 pub(super) fn has_single_part(admitted: &AdmittedBundle, resource: &Resource) -> bool {
-    let (module, desired) =
-        (admitted.modules.get(&resource.id.type_name), resource.state.desired());
+    let module = admitted.modules.get(&resource.id.type_name);
+    let desired = resource.state.desired();
     resource.claims.iter().all(Claim::is_on_part_of_file)
         && module.zip(desired).is_some_and(|(admitted, desired)| {
             attribute_with_parts(&admitted.module, &desired.json()).is_none()
@@ -135,8 +135,8 @@ pub(crate) fn renames_left_to_rules(
     view: &StateView,
     own: impl Fn() -> Result<ClaimsOf, NodeError>,
 ) -> Result<BTreeSet<ResourceId>, NodeError> {
-    let (mut resources, interrupted) =
-        (BTreeSet::new(), view.interrupted_creations(&admitted.catalog.owner)?);
+    let mut resources = BTreeSet::new();
+    let interrupted = view.interrupted_creations(&admitted.catalog.owner)?;
     for resource in &admitted.catalog.resources {
         let module = &admitted.modules[&resource.id.type_name].module;
         let selectors = &module.description().selectors;
@@ -146,7 +146,8 @@ pub(crate) fn renames_left_to_rules(
         let Some(recorded) = view.recorded(&admitted.catalog.owner, &resource.id)? else {
             continue;
         };
-        let (last, comparison) = (recorded.inputs.json(), StateComparison(module));
+        let last = recorded.inputs.json();
+        let comparison = StateComparison(module);
         let desired = resource
             .state
             .desired()
@@ -244,10 +245,12 @@ pub(crate) fn dropped_parts(
 ) -> Vec<DroppedPart> {
     let resources = &admitted.catalog.resources;
     let listed = LazyCell::new(|| {
-        BTreeSet::from_iter(with_real_paths(
+        with_real_paths(
             node,
             resources.iter().flat_map(|resource| content_claims(admitted, resource)),
-        ))
+        )
+        .into_iter()
+        .collect::<BTreeSet<_>>()
     });
     let is_listed = |claim: &Claim| {
         listed.iter().any(|other| other.overlaps(claim) || may_be_respelled(claim, other))
@@ -294,7 +297,7 @@ pub(crate) fn dropped_parts(
         }
         record.removal.is_created = false;
         let created = std::mem::take(&mut record.removal.created_parts);
-        let created = BTreeSet::from_iter(with_real_paths(node, &created));
+        let created: BTreeSet<_> = with_real_paths(node, &created).into_iter().collect();
         let mut leaving = BTreeSet::new();
         for ListedPart { inputs, claims, access } in parts {
             let with_real = with_real_paths(node, &claims);
@@ -341,7 +344,8 @@ fn under_new_path(
     if old.key == new.key || real_path(old) != real_path(new) {
         return None;
     }
-    let (last, mut state) = (record.inputs.json(), resource.state.desired()?.json());
+    let last = record.inputs.json();
+    let mut state = resource.state.desired()?.json();
     for name in [attribute_with_parts(module, &last)?, "ensure"] {
         state[name] = last[name].clone();
     }

@@ -137,8 +137,8 @@ impl<'r> Orders<'r> {
 
     /// Also follows the resources that leave without a step, such as the service between a container and its package.
     fn leaving_requirements(&self, deletion: &Resource) -> impl Iterator<Item = &'r ResourceId> {
-        let (mut open, mut found) =
-            (Vec::from_iter(&self.removal(deletion).requires), BTreeSet::new());
+        let mut open: Vec<_> = self.removal(deletion).requires.iter().collect();
+        let mut found = BTreeSet::new();
         while let Some(id) = open.pop() {
             let is_kept = self.declared.contains_key(id) && !self.leaving.contains(id);
             if !is_kept && found.insert(id) && !self.deletions.contains_key(id) {
@@ -277,7 +277,8 @@ fn edge(deletion: &Resource, (first, later): Order<'_>, reason: EdgeReason) -> E
 
 /// Returns true if `edges` lead from one resource to another.
 fn is_reachable(edges: &[Edge], from: &ResourceId, to: &ResourceId) -> bool {
-    let (mut open, mut visited) = (vec![from], BTreeSet::new());
+    let mut open = vec![from];
+    let mut visited = BTreeSet::new();
     while let Some(id) = open.pop() {
         open.extend(
             edges

@@ -31,7 +31,8 @@ impl SecretSources<'_> {
         policy: &Policy,
     ) -> Vec<String> {
         let desired = deletion.state.desired().map_or("", |desired| desired.text());
-        let (owner, bundle) = (&admitted.catalog.owner, admitted.bundle.digest());
+        let owner = &admitted.catalog.owner;
+        let bundle = admitted.bundle.digest();
         let mut lost = Vec::new();
         for (slot, origin) in recorded
             .removal

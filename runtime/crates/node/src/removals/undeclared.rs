@@ -107,7 +107,7 @@ pub(crate) fn notes(
     };
     let mut files = Vec::new();
     let by_id = LazyCell::new(|| {
-        BTreeMap::from_iter(resources.iter().map(|resource| (&resource.id, resource)))
+        resources.iter().map(|resource| (&resource.id, resource)).collect::<BTreeMap<_, _>>()
     });
     let mut of_roles = of_dropped_roles.clone();
     let is_of_dropped_role = |id: &ResourceId| dropped_role(&admitted.catalog, id).is_some();
@@ -171,7 +171,7 @@ pub(crate) fn notes(
         })
         .collect();
     let mut of_access = Vec::new();
-    for id in BTreeSet::from_iter(objects.keys().chain(parts.keys().map(|(id, _)| id))) {
+    for id in objects.keys().chain(parts.keys().map(|(id, _)| id)).collect::<BTreeSet<_>>() {
         if view
             .recorded(&admitted.catalog.owner, id)?
             .is_some_and(|last| last.removal.access.is_some())

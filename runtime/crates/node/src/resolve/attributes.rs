@@ -198,7 +198,8 @@ impl DeferredAttributes {
     }
 
     fn for_block(&self, block: Option<usize>) -> Self {
-        let (node, reads) = (Rc::clone(&self.node), Rc::clone(&self.reads));
+        let node = Rc::clone(&self.node);
+        let reads = Rc::clone(&self.reads);
         Self { node, id: self.id.clone(), block, options: None, known: RefCell::default(), reads }
     }
 
@@ -341,7 +342,8 @@ impl DeferredAttributes {
         if self.node.resolving.borrow().as_ref() != Some(&self.id) {
             return;
         }
-        let (path, mut inputs) = (self.path(name), self.node.inputs.borrow_mut());
+        let path = self.path(name);
+        let mut inputs = self.node.inputs.borrow_mut();
         if is_assumed {
             inputs.pending.insert(
                 path.block.map_or_else(|| name.to_owned(), |(block, _)| format!("{block}.{name}")),

@@ -52,7 +52,8 @@ fn check_actions(
         if let EdgeReason::Action(key) = &edge.reason
             && !prerequisites.contains(key)
         {
-            let (before, key) = (&edge.prerequisite, escape(key));
+            let before = &edge.prerequisite;
+            let key = escape(key);
             return Err(format!(
                 "the bundle orders this resource after `{before}` for the action `{key}`, which it does not need on this node"
             ));

@@ -200,7 +200,8 @@ impl PathClaims for CatalogClaims {
         for (key, entry) in
             self.entries_covering(path).filter(|(_, entry)| entry.index != own.index)
         {
-            let (theirs, is_tree) = (self.properties(entry.index), key.ends_with(TREE_SUFFIX));
+            let theirs = self.properties(entry.index);
+            let is_tree = key.ends_with(TREE_SUFFIX);
             let is_nearer = key.strip_suffix(TREE_SUFFIX).unwrap_or(key).len() > directory.len();
             // An archive leaves to `permissions` what it does not declare itself.
             let fills_in = is_tree

@@ -42,7 +42,8 @@ impl DeferredResource {
 
     /// Returns true if its module, or a provider of its type, is not built in.
     pub fn has_foreign_component(&self) -> bool {
-        let (sources, type_name) = (&self.resolver.sources, &self.id.type_name);
+        let sources = &self.resolver.sources;
+        let type_name = &self.id.type_name;
         let mut providers = sources.providers.get(type_name).into_iter().flatten();
         !sources.modules[type_name].grant.builtin
             || providers.any(|(_, provider)| !provider.grant.builtin)
@@ -70,8 +71,8 @@ impl DeferredResource {
     /// Resolves the resource for a plan, with assumed values for the outputs that may change.
     /// `None` if its module rejects them.
     pub fn assume(&self) -> Option<Box<ResolvedResource>> {
-        let (Resolver { sources, assets, .. }, mut node_assets) =
-            (&*self.resolver, NodeAssets::new());
+        let Resolver { sources, assets, .. } = &*self.resolver;
+        let mut node_assets = NodeAssets::new();
         let resolved =
             on_large_stack(|| resolve(NodeValues::assuming(sources), self.index, &mut node_assets))
                 .ok()?;

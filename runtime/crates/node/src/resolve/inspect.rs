@@ -55,7 +55,8 @@ impl<'a> Inspection<'a> {
         };
         // The first resource of a type shows if the others have to ask the node. Those do it in
         // parallel.
-        let (mut types, mut others) = (BTreeSet::new(), Vec::new());
+        let mut types = BTreeSet::new();
+        let mut others = Vec::new();
         for planned in resources.iter_mut() {
             let NodeResource::Resolved(resolved) = planned else { continue };
             let type_name = &resolved.id().type_name;
@@ -286,7 +287,8 @@ impl InspectionFailure {
 
 impl From<GuestCallError> for InspectionFailure {
     fn from(error: GuestCallError) -> Self {
-        let (hint, limit) = (error.fault.hint(), error.fault.limit());
+        let hint = error.fault.hint();
+        let limit = error.fault.limit();
         Self { is_refusal: false, attribute: None, message: error.to_string(), hint, limit }
     }
 }

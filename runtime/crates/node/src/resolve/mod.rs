@@ -87,7 +87,8 @@ pub fn resolve(
     parallelism: usize,
     runtime: &tokio::runtime::Handle,
 ) -> ResolvedCatalog {
-    let (outputs, secrets) = (RunOutputs::default(), Arc::new(secrets));
+    let outputs = RunOutputs::default();
+    let secrets = Arc::new(secrets);
     let identity = NodeIdentity::new(|path| node.facts().get(path));
     let sources = Arc::new(ResolveInputs::new(
         admitted,

@@ -108,7 +108,8 @@ pub(crate) fn of_discovery(
     admitted: &AdmittedModule,
     timeout: Duration,
 ) -> (Permissions, AttemptLimits) {
-    let (module, granted) = (&admitted.module, admitted.grant.limits);
+    let module = &admitted.module;
+    let granted = admitted.grant.limits;
     let permissions = Permissions {
         resource: String::new(),
         slot_prefix: String::new(),

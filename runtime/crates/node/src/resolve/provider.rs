@@ -185,7 +185,8 @@ fn resolve_options(
     let admitted = node.sources.provider(&resource.id, name);
     let attributes =
         Rc::new(DeferredAttributes::of_options(Rc::clone(node), resource.id.clone(), name.clone()));
-    let (footprint, desired) = (resource.footprint(), resolved.desired.json());
+    let footprint = resource.footprint();
+    let desired = resolved.desired.json();
     let definition = OptionsDefinition {
         provider: &admitted.provider,
         footprint: &footprint,

@@ -253,7 +253,8 @@ impl ResolvedResource {
     /// Returns this deletion with the credentials of `sibling`, if that has the same type and
     /// server.
     fn with_credentials_of(&self, sibling: &Self, secrets: &RunSecrets) -> Option<Self> {
-        let (description, own) = (self.module().description(), self.desired.json());
+        let description = self.module().description();
+        let own = self.desired.json();
         let current = sibling.desired.json().get(CONFIGURATION_BLOCK)?.clone();
         let mut names = description
             .attributes_of(Some(CONFIGURATION_BLOCK))

@@ -82,7 +82,8 @@ impl RunSecrets {
 
     fn add_limit(&self, id: &ResourceId, value: SecretValue, limit: SecretLimit) {
         let mut limits = self.limits.write().unwrap_or_else(PoisonError::into_inner);
-        let (read, secret) = (limits.entry(id.clone()).or_default(), (value, limit));
+        let read = limits.entry(id.clone()).or_default();
+        let secret = (value, limit);
         if !read.contains(&secret) {
             read.push(secret);
         }
@@ -137,7 +138,7 @@ impl RunSecrets {
         for slot in slots {
             let value = self.slot(slot);
             let whole = of_secrets.iter().filter(|(secret, _)| Some(secret) == value.as_ref());
-            let forms = Vec::from_iter(whole.flat_map(|(_, limit)| limit.forms.iter().cloned()));
+            let forms: Vec<_> = whole.flat_map(|(_, limit)| limit.forms.iter().cloned()).collect();
             if !forms.is_empty() {
                 limit.forms_by_slot.insert(slot.to_string(), forms);
             }

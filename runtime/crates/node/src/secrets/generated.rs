@@ -36,9 +36,10 @@ pub(crate) fn read_or_generate(
         .iter()
         .cloned()
         .partition(|name| reads.generated.contains(name.as_str()));
-    let (mut secrets, mut notes) = (read(&request.secrets_dir, &provided)?, Vec::new());
-    let (records, is_apply) =
-        (request.state_dir.join(RECORDS_DIRECTORY), request.mode == RunMode::Apply);
+    let mut secrets = read(&request.secrets_dir, &provided)?;
+    let mut notes = Vec::new();
+    let records = request.state_dir.join(RECORDS_DIRECTORY);
+    let is_apply = request.mode == RunMode::Apply;
     for name in generated {
         let record = records.join(name.as_str());
         let is_recorded = record

@@ -305,7 +305,8 @@ pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, No
 #[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
 pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeError> {
     let logs = UndoLogs::of(&request.state_dir)?;
-    let (pending, expired) = (logs.file(PENDING_FILE), logs.file(EXPIRED_FILE));
+    let pending = logs.file(PENDING_FILE);
+    let expired = logs.file(EXPIRED_FILE);
     if let Some(PendingConfirmation { within, .. }) = read_json::<PendingConfirmation>(&pending)
         && Path::new(SAME_BOOT_MARKER).exists()
     {

@@ -243,10 +243,11 @@ impl Work for Undoing<'_> {
                 (created, header)
             }
         };
-        let (limits, keeps_logs) =
-            (session.context.policy.undo_limits(), session.request.rollback.keeps_undo_logs);
-        let (recorder, logged_run, path) =
-            (session.context.node.recorder(), header.run.clone(), log_directory.clone());
+        let limits = session.context.policy.undo_limits();
+        let keeps_logs = session.request.rollback.keeps_undo_logs;
+        let recorder = session.context.node.recorder();
+        let logged_run = header.run.clone();
+        let path = log_directory.clone();
         recorder.start(move || Ok(new_log(path.clone(), &header, key.clone(), limits)));
         let mut begin = || {
             // The log is on disk before the first change, so the next run completes a killed undo.
@@ -510,11 +511,9 @@ pub(crate) fn start_log(
     request: &NodeRequest,
     header: LogHeader,
 ) -> Result<(), NodeError> {
-    let (limits, logs, state) = (
-        context.policy.undo_limits(),
-        UndoLogs::of(&request.state_dir)?,
-        request.state_dir.clone(),
-    );
+    let limits = context.policy.undo_limits();
+    let logs = UndoLogs::of(&request.state_dir)?;
+    let state = request.state_dir.clone();
     if limits.runs == 0 {
         let needs_log = request.rollback.undo_on_failure
             || matches!(
@@ -625,7 +624,8 @@ pub(crate) fn remaining_key_notes(
     let mut notes = Vec::new();
     for (account, line) in accounts {
         let end = line.text.char_indices().rev().nth(30).map_or(0, |(index, _)| index);
-        let (key, path) = (&line.text[end..], String::from_utf8_lossy(&line.path));
+        let key = &line.text[end..];
+        let path = String::from_utf8_lossy(&line.path);
         let message =
             format!("the account `{account}` still accepts a revoked SSH key: `…{key}` in {path}");
         let hint = format!(
@@ -955,9 +955,10 @@ fn prune_images(
     let path = request.state_dir.join("images");
     let earlier: BTreeMap<_, _> = runtime_state::undo_logs::read_json(&path).unwrap_or_default();
     let texts = std::cell::LazyCell::new(|| {
-        Vec::from_iter(
-            logs.list().iter().map(|log| std::fs::read_to_string(log.directory.join("log"))),
-        )
+        logs.list()
+            .iter()
+            .map(|log| std::fs::read_to_string(log.directory.join("log")))
+            .collect::<Vec<_>>()
     });
     let mut images = earlier.clone();
     context.node.prune_images(&mut images, |id| {

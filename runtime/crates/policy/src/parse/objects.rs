@@ -81,9 +81,9 @@ impl PolicyParser<'_> {
     pub(super) fn containers(&mut self, block: &Block, rules: &mut ObjectRules) {
         self.reader.labels::<0>(block);
         rules.mentioned_interfaces.insert(HostInterface::Containers);
-        let lists = Vec::from_iter(crate::rule::container_lists());
+        let lists: Vec<_> = crate::rule::container_lists().collect();
         for attribute in
-            self.attributes(block, &Vec::from_iter(lists.iter().map(|(list, ..)| *list)))
+            self.attributes(block, &lists.iter().map(|(list, ..)| *list).collect::<Vec<_>>())
         {
             for (_, domain, verb) in lists.iter().filter(|(list, ..)| attribute.has_key(list)) {
                 rules.rules.push(ObjectRule {
@@ -127,7 +127,8 @@ impl PolicyParser<'_> {
         if interface == HostInterface::Accounts {
             known.push("read");
         }
-        let (mut names, mut verbs) = (Vec::new(), BTreeSet::new());
+        let mut names = Vec::new();
+        let mut verbs = BTreeSet::new();
         for attribute in self.attributes(block, &known) {
             match lists.iter().find(|(list, _)| attribute.has_key(list)) {
                 Some((_, domain)) => names.push((*domain, self.names::<NamePattern>(attribute))),
@@ -200,8 +201,10 @@ impl PolicyParser<'_> {
         if !has(CHECK) || ["run", "query", CONNECT].into_iter().any(has) {
             rules.mentioned_interfaces.insert(HostInterface::Processes);
         }
-        let (mut inputs, mut stdin, mut open_umask, mut commands) =
-            (InputGrant::default(), None, None, Vec::new());
+        let mut inputs = InputGrant::default();
+        let mut stdin = None;
+        let mut open_umask = None;
+        let mut commands = Vec::new();
         let mut unconfined = None;
         for attribute in self.attributes(block, &PROCESSES_ATTRIBUTES) {
             match attribute.key.as_str() {
@@ -226,7 +229,8 @@ impl PolicyParser<'_> {
                 _ => self.flag(attribute, &mut rules.unconfined_queries),
             }
         }
-        (inputs.stdin, inputs.open_umask) = (stdin == Some(true), open_umask == Some(true));
+        inputs.stdin = stdin == Some(true);
+        inputs.open_umask = open_umask == Some(true);
         inputs.unconfined = unconfined == Some(true);
         let inputs = Arc::new(inputs);
         for (verb, command) in commands {

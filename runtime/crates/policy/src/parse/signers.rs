@@ -15,7 +15,9 @@ use crate::{ModuleRule, Policy};
 impl PolicyParser<'_> {
     pub(super) fn signer(&mut self, block: &Block, policy: &mut Policy) {
         let Some([name]) = self.reader.labels(block) else { return };
-        let (mut key, mut may, mut owners) = (None, BTreeSet::new(), BTreeSet::new());
+        let mut key = None;
+        let mut may = BTreeSet::new();
+        let mut owners = BTreeSet::new();
         for attribute in self.attributes(block, &["key", "may", "owners"]) {
             if attribute.has_key("key") {
                 key =

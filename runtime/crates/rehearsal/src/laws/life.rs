@@ -134,7 +134,8 @@ impl<'l, 't> Life<'l, 't> {
     }
 
     fn declare(&mut self) -> Result<(), LawError> {
-        let (due, file) = (self.due, self.laws.file);
+        let due = self.due;
+        let file = self.laws.file;
         let is_alone = self.catalogs.is_empty() && !self.has_drifted && !self.is_renamed;
         let report = self.converge(&self.declarations(None))?;
         if is_alone && !file.read.is_empty() {
@@ -175,7 +176,8 @@ impl<'l, 't> Life<'l, 't> {
         }
         let Some(Some(alone)) = self.laws.references.get(&self.declaration) else { return Ok(()) };
         let law = if due == Law::Converges { Law::WayDoesNotMatter } else { due };
-        let (start, now) = (&self.start.facts, &self.now.facts);
+        let start = &self.start.facts;
+        let now = &self.now.facts;
         self.forbid(law, "this manifest alone would also give", &(alone - start) - now)?;
         self.forbid(law, "this manifest alone would remove", &(start - alone) & now)?;
         self.forbid_leftovers(
@@ -550,9 +552,8 @@ impl<'l, 't> Life<'l, 't> {
         what: &str,
         findings: impl IntoIterator<Item = impl Display>,
     ) -> Result<(), LawError> {
-        let list = String::from_iter(
-            findings.into_iter().take(MAX_LISTED).map(|finding| format!("  {finding}\n")),
-        );
+        let list: String =
+            findings.into_iter().take(MAX_LISTED).map(|finding| format!("  {finding}\n")).collect();
         if list.is_empty() {
             Ok(())
         } else {
@@ -629,8 +630,8 @@ fn untruths(planned: &[ResourceReport], applied: &Report) -> impl Iterator<Item 
 
 /// Returns what a resource does or would do, in words that are equal for a plan and its apply.
 fn work(resource: &ResourceReport) -> String {
-    let names =
-        Vec::from_iter(resource.changes.iter().map(|change| format!(" `{}`", change.attribute)));
+    let names: Vec<_> =
+        resource.changes.iter().map(|change| format!(" `{}`", change.attribute)).collect();
     match resource.outcome {
         Outcome::Changed | Outcome::WouldChange => {
             format!("{:?}{}", resource.action, names.join(",")).to_lowercase()

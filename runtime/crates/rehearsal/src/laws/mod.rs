@@ -164,7 +164,8 @@ impl<'t> Laws<'t> {
             failure_persistence: None,
             ..Config::default()
         };
-        let (laws, shortest) = (RefCell::new(self), RefCell::new(None));
+        let laws = RefCell::new(self);
+        let shortest = RefCell::new(None);
         let result = TestRunner::new(config).run(&Sequence::strategy(), |sequence| {
             laws.borrow_mut().check(&sequence).map_err(|error| {
                 shortest.replace(Some(error));

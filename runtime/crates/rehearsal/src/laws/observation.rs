@@ -35,13 +35,15 @@ pub(super) struct Observation {
 
 impl Observation {
     pub(super) fn take(testbed: &mut dyn Testbed, file: &TryFile) -> Result<Self, LawError> {
-        let roots = Vec::from_iter(
-            testbed.watched_paths().iter().map(|path| format!("'{}'", path.replace('\'', r"'\''"))),
-        )
-        .join(" ");
+        let roots = testbed
+            .watched_paths()
+            .iter()
+            .map(|path| format!("'{}'", path.replace('\'', r"'\''")))
+            .collect::<Vec<_>>()
+            .join(" ");
         // A reader may fail, since its object may be missing.
-        let (read, bystanders) =
-            (file.read.join("\n"), file.bystanders.as_deref().unwrap_or_default().join("\n"));
+        let read = file.read.join("\n");
+        let bystanders = file.bystanders.as_deref().unwrap_or_default().join("\n");
         let listing = format!("find {roots} {LISTING}");
         let script = format!(
             "set +e; (:\n{read}\n); printf '\\0'; (:\n{bystanders}\n); printf '\\0'; {listing}; true"

@@ -53,7 +53,8 @@ impl Sequence {
         let mut sequences = Vec::new();
         for (index, step) in file.steps.iter().enumerate() {
             for variant in 0..step.varied_attributes().len() {
-                let (declare, change) = (Event::Declare(index), Event::Change(variant));
+                let declare = Event::Declare(index);
+                let change = Event::Change(variant);
                 sequences.push(Self {
                     deletes: true,
                     events: vec![declare, change, declare, Event::Undo, Event::Remove],

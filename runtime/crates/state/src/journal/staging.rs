@@ -82,7 +82,8 @@ mod tests {
 
     #[test]
     fn names_are_unique_and_recognisable() {
-        let (one, two) = (RecordedStagingName::random(), RecordedStagingName::random());
+        let one = RecordedStagingName::random();
+        let two = RecordedStagingName::random();
         assert_ne!(one, two);
         assert_eq!(one.as_str().parse::<RecordedStagingName>().unwrap(), one);
         assert_ne!(random_run_id(), random_run_id());

@@ -43,7 +43,8 @@ impl ReleaseCompiler<'_> {
     /// Returns each different bundle once, with the members that get it.
     pub(super) fn bundles(&mut self) -> Result<Vec<BundleUpload>, CommandError> {
         let Self { args, view, .. } = *self;
-        let (mut uploads, mut owners) = (Vec::new(), BTreeSet::new());
+        let mut uploads = Vec::new();
+        let mut owners = BTreeSet::new();
         for subject in &args.subjects {
             for upload in self.of_subject(subject)? {
                 let owner = &upload.assigned.owner;
@@ -61,7 +62,7 @@ impl ReleaseCompiler<'_> {
                 uploads.push(upload);
             }
         }
-        let served = BTreeSet::from_iter(owners.iter().map(|(host, _)| host.as_str()));
+        let served: BTreeSet<_> = owners.iter().map(|(host, _)| host.as_str()).collect();
         match host_list(
             view.nodes.iter().map(|node| node.name()).filter(|name| !served.contains(name)),
         ) {
@@ -78,8 +79,8 @@ impl ReleaseCompiler<'_> {
         let (selector, path) = split_subject(subject);
         let (mut inventory, mut hosts) =
             select_decrypted(file, &[selector.to_owned()], &environment.decryption_keys())?;
-        let strangers =
-            Vec::from_iter(hosts.extract_if(.., |host| view.node(&host.name).is_none()));
+        let strangers: Vec<_> =
+            hosts.extract_if(.., |host| view.node(&host.name).is_none()).collect();
         if hosts.is_empty() {
             return Err(usage(
                 format!("`{selector}` selects no member of the fleet"),
@@ -152,8 +153,10 @@ impl ReleaseCompiler<'_> {
         }
         let facts = Arc::new(facts);
         let preparation = preparation.for_hosts(inventory, Arc::clone(&facts) as _)?;
-        let (mut bundles, mut errors, mut notes, mut without_facts) =
-            (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut bundles = Vec::new();
+        let mut errors = Vec::new();
+        let mut notes = Vec::new();
+        let mut without_facts = Vec::new();
         for host in hosts {
             let compile = |facts| preparation.compile_for(host, facts, output.download_bar());
             let known = facts.facts(&host.name).ok().map(|cached| cached.facts);
@@ -220,6 +223,6 @@ fn refuse_secrets<'c>(
         format!("`{}` has sensitive values, and every node can read a release", path.display());
     Err(DistributionError::refused(message).with_hint(format!(
         "give each value only to its nodes:{}",
-        String::from_iter(hosts.into_iter().map(advice))
+        hosts.into_iter().map(advice).collect::<String>()
     )))
 }

@@ -156,7 +156,7 @@ fn init(args: &FleetInitArgs, directory: &Path) -> Result<CommandResult, Command
         read_operator(&args.operator)?,
         registry_ca.as_deref(),
     )?;
-    let lines = String::from_iter(servers.iter().map(|server| format!("  {}\n", server.display())));
+    let lines: String = servers.iter().map(|server| format!("  {}\n", server.display())).collect();
     let remark = format!(
         "wrote `{}`. Commit it; git ignores its keys. `login.creds` is your own login. Move `root.key` offline once the nodes are enrolled.\n\
          Copy each of these to its server, and run `nats-server -c nats.conf` in it:\n{lines}",
@@ -223,7 +223,7 @@ fn set_secret(
         all.iter().any(|host| host.name == *word)
             && all.iter().any(|host| host.name != *word && host.labels.contains(*word))
     };
-    let words = Vec::from_iter(args.to.iter().flat_map(|list| list.split(',')).map(str::trim));
+    let words: Vec<_> = args.to.iter().flat_map(|list| list.split(',')).map(str::trim).collect();
     if let Some(word) = words.iter().map(|word| word.trim_start_matches('!')).find(is_ambiguous) {
         return Err(usage(
             format!("`{word}` is the name of a node, and a label of others"),
@@ -231,16 +231,17 @@ fn set_secret(
         ));
     }
     let is_selected = |node: &&Enrolment| selected.iter().any(|host| host.name == node.name);
-    let nodes = Vec::from_iter(all.iter().filter(is_selected).cloned());
-    let names = std::collections::BTreeSet::from_iter(nodes.iter().map(|node| node.name.clone()));
+    let nodes: Vec<_> = all.iter().filter(is_selected).cloned().collect();
+    let names: std::collections::BTreeSet<_> = nodes.iter().map(|node| node.name.clone()).collect();
     if nodes.is_empty() {
         return Err(usage(
             format!("`{}` selects no member of the fleet", args.to.join(",")),
             "enrol the hosts first",
         ));
     }
-    let patterns = Vec::from_iter(words.iter().filter_map(|word| word.parse::<NamePattern>().ok()));
-    let signers = Vec::from_iter(fleet.keys.keys().cloned());
+    let patterns: Vec<_> =
+        words.iter().filter_map(|word| word.parse::<NamePattern>().ok()).collect();
+    let signers: Vec<_> = fleet.keys.keys().cloned().collect();
     let update = SecretUpdate {
         name: &args.name,
         value: value.as_ref().map(|value| value.as_slice()),
@@ -270,9 +271,10 @@ fn set_secret(
     })?;
     let (selected_holders, others): (Vec<_>, Vec<_>) =
         holders.into_iter().partition(|holder| names.contains(*holder));
-    let (action, changed) = match has_value {
-        true => ("is sealed to", Vec::from_iter(names.iter().map(String::as_str))),
-        false => ("is taken from", selected_holders),
+    let (action, changed) = if has_value {
+        ("is sealed to", names.iter().map(String::as_str).collect::<Vec<_>>())
+    } else {
+        ("is taken from", selected_holders)
     };
     let name = &args.name;
     let text = match changed.len() {

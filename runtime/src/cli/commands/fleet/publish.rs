@@ -47,8 +47,8 @@ impl<'a> Publisher<'a> {
         let key = key::read(&options.key.key, environment)?;
         let view = super::load_view(fleet)?;
         let name = view.fleet.operator(&key.public_key())?.to_owned();
-        let (signers, registry) =
-            (view.fleet.keys.keys().cloned().collect(), view.fleet.registry()?);
+        let signers = view.fleet.keys.keys().cloned().collect();
+        let registry = view.fleet.registry()?;
         Ok((Self { options, key, name, signers, registry, output }, view))
     }
 
@@ -73,8 +73,8 @@ impl<'a> Publisher<'a> {
     }
 
     async fn roll_out(&self, mut rollout: Rollout<'_>) -> runtime_fleet::Result<CommandResult> {
-        let (sizes, mut shown) =
-            (rollout::wave_sizes(&rollout.gate, &rollout.view.nodes), Instant::now());
+        let sizes = rollout::wave_sizes(&rollout.gate, &rollout.view.nodes);
+        let mut shown = Instant::now();
         let observe = |event: RolloutEvent<'_>| {
             let line = match event {
                 RolloutEvent::Opened(gate) => {
@@ -96,8 +96,8 @@ impl<'a> Publisher<'a> {
             error => error,
         };
         let end = rollout.run(observe).await.map_err(resumable)?;
-        let (release, progress) =
-            (rollout.gate.release, WaveProgress::of(&rollout.gate, &rollout.view));
+        let release = rollout.gate.release;
+        let progress = WaveProgress::of(&rollout.gate, &rollout.view);
         let (exit, text, hold) = match end {
             RolloutEnd::Done => {
                 self.registry.complete_release(release, &self.push_options()).map_err(resumable)?;
@@ -177,7 +177,8 @@ pub(super) fn publish(
     ));
     let mut compiler =
         ReleaseCompiler { args, file, view: &view, environment, output, preparations: Vec::new() };
-    let (bundles, _downloads) = (compiler.bundles()?, compiler.preparations);
+    let bundles = compiler.bundles()?;
+    let _downloads = compiler.preparations;
     output.text(&format!(
         "compiled {} for {}\n",
         count(bundles.len(), "bundle"),
@@ -200,8 +201,8 @@ pub(super) fn publish(
             description,
             &publisher.push_options(),
             |options| {
-                (options.allow_older, options.allow_removals) =
-                    (args.allow_older, args.allow_removals);
+                options.allow_older = args.allow_older;
+                options.allow_removals = args.allow_removals;
                 options.trusted.extend(foreign);
                 options.keys = Some(view.fleet.signed_keys.clone());
             },
@@ -286,7 +287,7 @@ pub(super) fn rollback(
                 node.causes.first().map_or("no report", String::as_str)
             )],
         };
-    let done = Vec::from_iter(view.nodes.iter().filter(is_done).map(NodeView::name));
+    let done: Vec<_> = view.nodes.iter().filter(is_done).map(NodeView::name).collect();
     let text = grouped_lines(&view, lines)
         + &format!("{} of {} are rolled back\n", done.len(), count(view.nodes.len(), "node"));
     let exit = if done.len() == view.nodes.len() { Exit::Done } else { Exit::NotConverged };

@@ -21,7 +21,7 @@ fn text(lines: Vec<String>) -> String {
 }
 
 fn labels(node: &Enrolment) -> String {
-    Vec::from_iter(node.labels.iter().map(String::as_str)).join(",")
+    node.labels.iter().map(String::as_str).collect::<Vec<_>>().join(",")
 }
 
 pub(super) fn status(
@@ -58,8 +58,11 @@ pub(super) fn status(
     };
     let lines = match words {
         [] => overview(&view),
-        _ => [table(&Vec::from_iter(nodes.iter().map(row)), ""), vec![count(nodes.len(), "node")]]
-            .concat(),
+        _ => [
+            table(&nodes.iter().map(row).collect::<Vec<_>>(), ""),
+            vec![count(nodes.len(), "node")],
+        ]
+        .concat(),
     };
     let is_ok = problems.is_empty() && nodes.iter().all(|node| node.status == NodeStatus::Ok);
     let node = |view: &&NodeView| json!({ "name": view.name(), "labels": view.enrolment.labels, "status": view.status, "causes": view.causes, "report": view.report });
@@ -74,7 +77,8 @@ pub(super) fn status(
 }
 
 fn overview(view: &FleetView) -> Vec<String> {
-    let (mut lines, causes) = (Vec::new(), view.causes());
+    let mut lines = Vec::new();
+    let causes = view.causes();
     for Cause { status, message, nodes } in causes.iter().take(MAX_CAUSES) {
         let more = if nodes.len() > NAMES_PER_CAUSE { ", …" } else { "" };
         lines.push(format!("{}: {message}", status.as_str()));
@@ -96,8 +100,9 @@ fn overview(view: &FleetView) -> Vec<String> {
     if let Some((gate, _)) = view.gate.as_ref()
         && view.is_rolling_out()
     {
-        let (release, wave, progress) =
-            (gate.release.number, gate.wave_title(), WaveProgress::of(gate, view));
+        let release = gate.release.number;
+        let wave = gate.wave_title();
+        let progress = WaveProgress::of(gate, view);
         lines.push(format!(
             "release {release} is in {wave}, opened {}: {}",
             age(gate.opened),
@@ -113,8 +118,8 @@ fn overview(view: &FleetView) -> Vec<String> {
     let counts = NodeStatus::ALL
         .into_iter()
         .filter(|status| view.count(*status) > 0 || *status == NodeStatus::Ok);
-    let counts =
-        Vec::from_iter(counts.map(|status| format!("{} {}", view.count(status), status.as_str())));
+    let counts: Vec<_> =
+        counts.map(|status| format!("{} {}", view.count(status), status.as_str())).collect();
     lines.push(format!("{}: {}", count(view.nodes.len(), "node"), counts.join(", ")));
     lines
 }
@@ -150,7 +155,7 @@ pub(super) fn show(name: &str, mut fleet: FleetDirectory) -> Result<CommandResul
         let parts = [age(report.time), state.status().as_str().to_owned(), release]
             .into_iter()
             .chain(state.summaries.clone());
-        lines.push(Vec::from_iter(parts).join("; "));
+        lines.push(parts.into_iter().collect::<Vec<_>>().join("; "));
         lines.extend(
             state.failures.iter().chain(&state.notes).map(|message| format!("  ! {message}")),
         );

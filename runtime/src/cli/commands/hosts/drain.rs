@@ -84,7 +84,9 @@ impl<'e> Drain<'e> {
                 "not undone, because another host may be out of service".to_owned(),
             ));
         }
-        let (mut done, mut result, mut serves) = (Vec::new(), None, false);
+        let mut done = Vec::new();
+        let mut result = None;
+        let mut serves = false;
         let ended = around_undo(
             &steps,
             (host, &owner),

@@ -54,11 +54,13 @@ pub(in crate::cli::commands) fn run(
     let enrolling = Enrolling { args, fleet: &fleet, policy, members };
     let estate = Estate::open(inventory, &args.connection.login(environment), environment, output)?;
     let enrol = |host: &Host| {
-        let enrolled =
-            estate.progress.track(&host.name, "connects", || match estate.is_interrupted() {
-                true => Err(RemoteError::Interrupted.into()),
-                false => enrolling.enrol(host, &mut estate.connect(host, Login::MayShare)?),
-            });
+        let enrolled = estate.progress.track(&host.name, "connects", || {
+            if estate.is_interrupted() {
+                Err(RemoteError::Interrupted.into())
+            } else {
+                enrolling.enrol(host, &mut estate.connect(host, Login::MayShare)?)
+            }
+        });
         enrolled.map_or_else(|error| (error.exit(), message(&error)), |text| (Exit::Done, text))
     };
     let results = estate
@@ -113,7 +115,7 @@ impl Enrolling<'_> {
         let (_, stderr) = ask(session, "join", json!(request).to_string())?;
         self.fleet.add(&node)?;
         let warnings = stderr.lines().filter(|line| line.starts_with("warning: "));
-        Ok(Vec::from_iter(["enrolled"].into_iter().chain(warnings)).join("\n"))
+        Ok(["enrolled"].into_iter().chain(warnings).collect::<Vec<_>>().join("\n"))
     }
 
     fn check(

@@ -16,14 +16,16 @@ pub(in crate::cli::commands) fn run(
     environment: &Environment,
 ) -> Result<CommandResult, CommandError> {
     let file = HostsFile::find(args.hosts.as_deref(), None);
-    let hosts = match args.variables {
-        true => select_decrypted(&file, &args.selectors, &environment.decryption_keys())?.1,
-        false => file.read()?.select(&args.selectors)?,
+    let hosts = if args.variables {
+        select_decrypted(&file, &args.selectors, &environment.decryption_keys())?.1
+    } else {
+        file.read()?.select(&args.selectors)?
     };
     let width = |text: fn(&Host) -> &String| {
         hosts.iter().map(|host| text(host).len()).max().unwrap_or_default()
     };
-    let (name_width, address_width) = (width(|host| &host.name), width(|host| &host.address));
+    let name_width = width(|host| &host.name);
+    let address_width = width(|host| &host.address);
     let mut rows = Vec::new();
     for host in &hosts {
         rows.push(format!(
@@ -32,17 +34,23 @@ pub(in crate::cli::commands) fn run(
             host.address,
             host.labels.join(", ")
         ));
-        let variables = host.origins.iter().filter(|_| args.variables);
-        rows.extend(variables.map(|(name, origins)| format!("  {name}, from {}", origins[0])));
+        if args.variables {
+            let variables = host.origins.iter();
+            rows.extend(variables.map(|(name, origins)| format!("  {name}, from {}", origins[0])));
+        }
     }
     let json = |host: &Host| {
-        let variables = Vec::from_iter(host.origins.iter().map(|(name, origins)| {
-            let group = match &origins[0].layer {
-                VariableLayer::Group(group) => Some(group),
-                VariableLayer::Host(_) => None,
-            };
-            json!({ "name": name, "group": group, "file": origins[0].file })
-        }));
+        let variables: Vec<_> = host
+            .origins
+            .iter()
+            .map(|(name, origins)| {
+                let group = match &origins[0].layer {
+                    VariableLayer::Group(group) => Some(group),
+                    VariableLayer::Host(_) => None,
+                };
+                json!({ "name": name, "group": group, "file": origins[0].file })
+            })
+            .collect();
         json!({ "name": host.name, "address": host.address, "labels": host.labels, "variables": variables })
     };
     let text = rows.iter().map(|row| format!("{}\n", line(row.trim_end()))).collect();

@@ -71,12 +71,12 @@ pub(super) fn run(
         None => args.hosts.on.clone(),
     };
     let is_manifest = context::is_manifest(&args.subject);
-    let (inventory, hosts) = match is_manifest {
-        true => select_decrypted(&file, &selectors, &environment.decryption_keys())?,
-        false => file
-            .read()
+    let (inventory, hosts) = if is_manifest {
+        select_decrypted(&file, &selectors, &environment.decryption_keys())?
+    } else {
+        file.read()
             .map_err(CommandError::from)
-            .and_then(|inventory| Ok((inventory.clone(), inventory.select(&selectors)?)))?,
+            .and_then(|inventory| Ok((inventory.clone(), inventory.select(&selectors)?)))?
     };
     let request =
         is_manifest.then(|| context::run_inputs_request(args, environment)).transpose()?;
@@ -103,7 +103,11 @@ pub(super) fn run(
         may_reboot: approved.map_or(args.hosts.reboot, |plans| plans.reboot),
         wait: args.wait,
         host_timeout: environment.settings.host_timeout,
-        batch: args.hosts.batch.or(environment.settings.batch.filter(|_| !args.hosts.reboot)),
+        batch: args.hosts.batch.or(if args.hosts.reboot {
+            None
+        } else {
+            environment.settings.batch
+        }),
         max_failed: environment.settings.max_failed,
         allow_older: args.allow_older,
         reveal: args.reveal,
@@ -135,8 +139,8 @@ fn host_arguments(args: &RunArgs, environment: &Environment) -> Vec<String> {
 
 /// Returns the facts for `host_facts`. A host that the run has not selected is asked on demand.
 fn known_facts(estate: &Arc<Estate>, file: &HostsFile, cache: Option<&Path>) -> Arc<KnownFacts> {
-    let (mut facts, estate) =
-        (KnownFacts::new(file, &estate.inventory.hosts, cache), Arc::clone(estate));
+    let mut facts = KnownFacts::new(file, &estate.inventory.hosts, cache);
+    let estate = Arc::clone(estate);
     facts.gather = Some(Box::new(move |host| {
         let session = estate.connect(host, Login::MayShare);
         session.and_then(|mut session| gather_facts(&mut session)).map_err(|error| message(&error))

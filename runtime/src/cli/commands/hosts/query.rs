@@ -55,8 +55,8 @@ pub(in crate::cli::commands) fn run(
             stdin: input.map(CommandInput::Text).unwrap_or_default(),
             ..invocation(arguments)
         };
-        let (mut stdout, mut stderr) =
-            (EscapedOnTerminal(io::stdout()), EscapedOnTerminal(io::stderr()));
+        let mut stdout = EscapedOnTerminal(io::stdout());
+        let mut stderr = EscapedOnTerminal(io::stderr());
         let code = estate.connect(host, Login::MayShare)?.stream(
             call,
             timeout,
@@ -110,7 +110,8 @@ pub(in crate::cli::commands) fn run(
             .progress
             .show((command.name(), hosts.len()), output, || map_parallel(hosts, threads, answer))
     };
-    let (mut arguments, mut batch) = (arguments.to_vec(), PARALLEL_HOSTS);
+    let mut arguments = arguments.to_vec();
+    let mut batch = PARALLEL_HOSTS;
     if matches!(command, NodeCommand::Run(_)) {
         arguments.insert(1, "--collect".to_owned());
     }
@@ -123,11 +124,14 @@ pub(in crate::cli::commands) fn run(
         let asks = !args.noop && !args.yes && question::can_ask(environment, output);
         if asks || hosts.len() > 1 {
             let noop = (!args.noop).then(|| "--dry-run".to_owned());
-            let plan = Vec::from_iter(
-                ["undo".to_owned()].into_iter().chain(noop).chain(arguments[1..].to_vec()),
-            );
+            let plan: Vec<_> = ["undo".to_owned()]
+                .into_iter()
+                .chain(noop)
+                .chain(arguments[1..].to_vec())
+                .collect();
             let json = (!output.options().json).then(|| "--json".to_owned());
-            let plans = ask(&hosts, &Vec::from_iter(json.into_iter().chain(plan.clone())), batch);
+            let plans =
+                ask(&hosts, &json.into_iter().chain(plan.clone()).collect::<Vec<_>>(), batch);
             if let Some(run) = common_run(&hosts, &plans)? {
                 let has_no_log = |plan: &Answer| plan.code == Exit::Usage.code();
                 let (others, changed): (Vec<_>, Vec<_>) =
@@ -159,9 +163,11 @@ pub(in crate::cli::commands) fn run(
     let facts = KnownFacts::new(&file, &[], environment.cache().as_deref());
     for (host, answer) in hosts.iter().zip(&answers) {
         let records = || {
-            Vec::from_iter(
-                answer.stdout.lines().filter_map(|line| serde_json::from_str::<Json>(line).ok()),
-            )
+            answer
+                .stdout
+                .lines()
+                .filter_map(|line| serde_json::from_str::<Json>(line).ok())
+                .collect::<Vec<_>>()
         };
         if arguments == ["facts"]
             && let Ok(json @ Json::Object(_)) = serde_json::from_str(&answer.stdout)
@@ -208,9 +214,13 @@ fn status_table(hosts: &[Host], answers: &[Answer]) -> String {
         let error = last["error"]["message"].as_str().unwrap_or(answer.stderr.trim());
         serde_json::from_value(last["data"].clone()).map_err(|_| error.replace('\n', " "))
     };
-    crate::cli::render::status::render(&Vec::from_iter(
-        hosts.iter().zip(answers).map(|(host, answer)| (host.name.as_str(), status(answer))),
-    ))
+    crate::cli::render::status::render(
+        &hosts
+            .iter()
+            .zip(answers)
+            .map(|(host, answer)| (host.name.as_str(), status(answer)))
+            .collect::<Vec<_>>(),
+    )
 }
 
 /// Returns the run that the plans of an undo roll back. `None` if no host has one.
@@ -224,7 +234,7 @@ fn common_run(hosts: &[Host], plans: &[Answer]) -> Result<Option<String>, Comman
         records.result?.ok()?.notes.into_iter().find_map(|note| match note.kind? {
             NoteKind::Undoes { run, began } => Some((
                 run.to_string(),
-                String::from_iter(began.chars().take("2025-01-01T00:00:00".len())),
+                began.chars().take("2025-01-01T00:00:00".len()).collect::<String>(),
             )),
             _ => None,
         })
@@ -236,14 +246,14 @@ fn common_run(hosts: &[Host], plans: &[Answer]) -> Result<Option<String>, Comman
         return Ok(groups.first().map(|group| group[0].1.clone()));
     }
     let line = |group: &Vec<(&Host, String, String)>| {
-        let (hosts, (_, id, time)) =
-            (host_list(group.iter().map(|member| member.0.name.as_str())), &group[0]);
+        let hosts = host_list(group.iter().map(|member| member.0.name.as_str()));
+        let (_, id, time) = &group[0];
         format!("\n{} of {time} on {hosts}", &id[..8])
     };
     Err(usage(
         format!(
             "the newest changes of these hosts are from different runs:{}",
-            String::from_iter(groups.iter().map(line))
+            groups.iter().map(line).collect::<String>()
         ),
         format!(
             "name the run, as in `runtime undo {} --on …`; hosts that it has not changed stay as they are",

@@ -64,15 +64,17 @@ pub(in crate::cli::commands) fn run(
         let request = request_in(tree, &request);
         let known = request.hosts_file().read()?.hosts;
         let names = current.hosts.iter().map(|host| host.name.clone());
-        let names =
-            Vec::from_iter(names.filter(|name| known.iter().any(|host| host.name == *name)));
+        let names: Vec<_> =
+            names.filter(|name| known.iter().any(|host| host.name == *name)).collect();
         Version::open(&request, &names, &facts)
     });
     let compile = |version: &Version, host: &Host| {
         let facts = facts.saved(host).map(|saved| saved.facts);
         version.preparation.compile_for(host, facts.as_ref(), output.download_bar())
     };
-    let (mut records, mut texts, mut exit) = (Vec::new(), Vec::new(), Exit::Done);
+    let mut records = Vec::new();
+    let mut texts = Vec::new();
+    let mut exit = Exit::Done;
     for host in &current.hosts {
         let bundle = compile(&current, host);
         let changes = bundle.as_ref().ok().zip(earlier.as_ref()).map(|(bundle, earlier)| {
@@ -116,8 +118,8 @@ fn differences(bundle: &HostBundle, earlier: Option<&HostBundle>) -> Vec<String>
     let Some(earlier) = earlier else {
         return vec!["everything, since the revision does not compile for it".to_owned()];
     };
-    let [steps, earlier_steps] =
-        [bundle, earlier].map(|bundle| Vec::from_iter(bundle.steps.iter().map(steps::describe)));
+    let [steps, earlier_steps] = [bundle, earlier]
+        .map(|bundle| bundle.steps.iter().map(steps::describe).collect::<Vec<_>>());
     let resources = bundle.differences(earlier).into_iter().map(|id| id.to_string());
     resources.chain((steps != earlier_steps).then(|| "its steps".to_owned())).collect()
 }

@@ -24,7 +24,8 @@ pub(in crate::cli) fn run(
         args.output.clone().unwrap_or_else(|| PathBuf::from(format!("{}.wasm", component.name)));
     files::write(&output, &component.bytes)?;
     let digest = ComponentDigest::from_bytes(component.digest);
-    let (bytes, display_path) = (component.bytes.len() as u64, line(&output.display().to_string()));
+    let bytes = component.bytes.len() as u64;
+    let display_path = line(&output.display().to_string());
     let fields = json!({ "package": component.name, "output": display_path, "digest": digest, "size": bytes });
     let remark =
         format!("built `{}` to `{display_path}`, {}\n", line(&component.name), size(bytes));

@@ -55,7 +55,8 @@ pub(in crate::cli) fn run(
             runtime_policy::signer_advice(&signer, &as_type.capabilities)
                 .map(|advice| format!("\n{advice}")),
         );
-        (data["version"], data["signer"]) = (json!(version), json!(signer));
+        data["version"] = json!(version);
+        data["signer"] = json!(signer);
     }
     if args.markdown {
         let page = runtime_module_check::pages::type_page(&as_type, &[], "");

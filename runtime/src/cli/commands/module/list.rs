@@ -10,7 +10,8 @@ use crate::builtins;
 use crate::cli::render::table;
 
 pub(in crate::cli) fn run(environment: &Environment) -> Result<CommandResult, CommandError> {
-    let (mut rows, mut modules) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut modules = Vec::new();
     let all = runtime_controller::describe_builtins(builtins::ALL, environment.cache())?;
     for (builtin, (digest, described)) in builtins::ALL.iter().zip(all) {
         let description = described.into_type();

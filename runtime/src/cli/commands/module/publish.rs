@@ -23,7 +23,8 @@ fn signed(
     key: &Path,
     environment: &Environment,
 ) -> Result<SignedModule, CommandError> {
-    let (bytes, key) = (files::read_component(file)?, key::read(key, environment)?);
+    let bytes = files::read_component(file)?;
+    let key = key::read(key, environment)?;
     let (_, description) = context::describe(unsigned_module(&bytes), environment)?;
     let description = description.into_type();
     let requests = request_lines(&description.capabilities);

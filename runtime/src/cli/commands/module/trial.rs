@@ -63,7 +63,8 @@ impl TrialReport {
     }
 
     fn answer(&self) -> CommandResult {
-        let (mut lines, mut counts) = (Vec::new(), [0; 3]);
+        let mut lines = Vec::new();
+        let mut counts = [0; 3];
         for rules in self.rules.chunk_by(|one, other| one.step == other.step) {
             lines.push(match rules[0].step.as_str() {
                 "" => "all steps".to_owned(),
@@ -155,7 +156,8 @@ pub(in crate::cli) fn run(
 #[expect(clippy::disallowed_methods, reason = "lists the directory of the module")]
 fn declared_type(directory: &Path) -> Option<PathBuf> {
     let paths = directory.read_dir().ok()?.flatten().map(|entry| entry.path());
-    let types = Vec::from_iter(paths.filter(|path| path.to_string_lossy().ends_with(".type.hcl")));
+    let types: Vec<_> =
+        paths.filter(|path| path.to_string_lossy().ends_with(".type.hcl")).collect();
     let [path] = types.try_into().ok()?;
     (!directory.join("Cargo.toml").exists()).then_some(path)
 }

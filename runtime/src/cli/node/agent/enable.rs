@@ -166,9 +166,10 @@ pub(super) fn join(environment: &Environment) -> Result<CommandResult, CommandEr
         ..earlier
     };
     let kept = |unit| if request.replace { None } else { timer_interval(unit) };
-    let (signers, owners) = (vec![request.root], Vec::new());
-    let (interval, health) =
-        (request.interval.or(kept(RUN_UNIT)), request.health.or(kept(HEALTH_UNIT)));
+    let signers = vec![request.root];
+    let owners = Vec::new();
+    let interval = request.interval.or(kept(RUN_UNIT));
+    let health = request.health.or(kept(HEALTH_UNIT));
     let mut args = AgentEnableArgs {
         settings,
         signers,
@@ -234,8 +235,8 @@ fn refuse_lost_settings(args: &AgentEnableArgs) -> Result<(), CommandError> {
     if args.replace || !Path::new(SETTINGS_PATH).exists() {
         return Ok(());
     }
-    let (earlier, new) =
-        (AgentSettings::read(Path::new(SETTINGS_PATH))?.0.values(), args.settings.values());
+    let earlier = AgentSettings::read(Path::new(SETTINGS_PATH))?.0.values();
+    let new = args.settings.values();
     let has_interval =
         timer_interval(RUN_UNIT).is_some_and(|interval| interval != DEFAULT_INTERVAL);
     let of_timers = [
@@ -244,7 +245,7 @@ fn refuse_lost_settings(args: &AgentEnableArgs) -> Result<(), CommandError> {
     ];
     let lost =
         earlier.keys().filter(|name| !new.contains_key(*name)).cloned().chain(set_flags(of_timers));
-    match Vec::from_iter(lost).join("`, `") {
+    match lost.into_iter().collect::<Vec<_>>().join("`, `") {
         names if names.is_empty() => Ok(()),
         names => Err(usage(
             format!("this would drop the agent's setting of `{names}`"),
@@ -333,14 +334,16 @@ fn new_policy(
             |number| if number == 1 { "releases".to_owned() } else { format!("releases_{number}") },
         )
         .filter(|name| !policy.has_signer_named(name));
-    let (mut rules, mut remark) = (String::new(), String::new());
+    let mut rules = String::new();
+    let mut remark = String::new();
     for (name, _) in policy
         .operator_keys()
         .filter(|(_, key)| !args.signers.is_empty() && !args.signers.contains(key))
     {
-        let advice = match args.signs_secrets {
-            true => ", which the fleet cannot revoke; `--policy` replaces it".to_owned(),
-            false => format!("; to revoke that key, delete its `signer` block in `{POLICY_PATH}`"),
+        let advice = if args.signs_secrets {
+            ", which the fleet cannot revoke; `--policy` replaces it".to_owned()
+        } else {
+            format!("; to revoke that key, delete its `signer` block in `{POLICY_PATH}`")
         };
         remark += &format!("warning: the policy still trusts `{name}`{advice}\n");
     }

@@ -38,7 +38,8 @@ fn builtin(part: &PartDigest) -> Option<&'static [u8]> {
 
 fn is_kept(directory: &Path, part: &PartDigest) -> bool {
     let digest = || {
-        let (mut file, mut digest) = (File::open(directory.join(part.hex()))?, Sha256::new());
+        let mut file = File::open(directory.join(part.hex()))?;
+        let mut digest = Sha256::new();
         let mut buffer = [0; 32 << 10];
         while let count @ 1.. = file.read(&mut buffer)? {
             digest.update(&buffer[..count]);
@@ -82,12 +83,12 @@ impl ReceivedBundle {
         let is_missing = |part: &&PartDigest| {
             **part != digest && builtin(part).is_none() && !is_kept(&directory, part)
         };
-        let missing = BTreeSet::from_iter(list.sizes.keys().filter(is_missing).copied());
+        let missing: BTreeSet<_> = list.sizes.keys().filter(is_missing).copied().collect();
         let file = match list.sizes.values().sum() {
             ..=MAX_BYTES_IN_MEMORY => memory_file("", MemfdFlags::CLOEXEC)?,
             _ => tempfile::tempfile_in(CACHE_DIRECTORY)?,
         };
-        let written = request(Vec::from_iter(missing.iter().copied()), stdin, |stream| {
+        let written = request(missing.iter().copied().collect::<Vec<_>>(), stdin, |stream| {
             let mut archive = BufWriter::with_capacity(128 << 10, &file);
             list.write_archive(&mut archive, |part, size, archive| match builtin(part) {
                 Some(component) => archive.write_all(component),
@@ -137,7 +138,7 @@ impl ReceivedBundle {
             .sizes
             .iter()
             .filter(|(part, _)| is_wanted(part) && !is_kept(&self.directory, part));
-        let new = Vec::from_iter(new);
+        let new: Vec<_> = new.into_iter().collect();
         let disk = rustix::fs::statvfs(&self.directory)?;
         if disk.f_bavail * disk.f_frsize
             < MIN_FREE_BYTES + new.iter().map(|(_, size)| **size).sum::<u64>()

@@ -16,8 +16,10 @@ pub(super) fn render(graph: &Graph) -> String {
         let _ = writeln!(text, "  {};", quoted(&id.to_string()));
     }
     for arrow in &graph.arrows {
-        let (from, to) = (&graph.resources[arrow.from], &graph.resources[arrow.to]);
-        let (from, to) = (quoted(&from.to_string()), quoted(&to.to_string()));
+        let from = &graph.resources[arrow.from];
+        let to = &graph.resources[arrow.to];
+        let from = quoted(&from.to_string());
+        let to = quoted(&to.to_string());
         let _ = writeln!(
             text,
             "  {from} -> {to} [label={}{}];",

@@ -16,7 +16,9 @@ pub(super) fn render(graph: &Graph) -> String {
         let _ = writeln!(text, "  r{index}[\"{}\"]", escaped(&id.to_string()));
     }
     for arrow in &graph.arrows {
-        let (from, to, label) = (arrow.from, arrow.to, escaped(&arrow.reasons));
+        let from = arrow.from;
+        let to = arrow.to;
+        let label = escaped(&arrow.reasons);
         let _ = match arrow.kind {
             ArrowKind::Declared => writeln!(text, "  r{from} -- \"{label}\" --> r{to}"),
             ArrowKind::Refresh => writeln!(text, "  r{from} == \"{label}\" ==> r{to}"),

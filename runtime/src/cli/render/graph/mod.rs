@@ -152,7 +152,8 @@ fn reachable_from<'c>(
 ) -> BTreeSet<ResourceId> {
     let mut next: BTreeMap<&ResourceId, Vec<&ResourceId>> = BTreeMap::new();
     steps.for_each(|(from, to)| next.entry(from).or_default().push(to));
-    let (mut found, mut open) = (BTreeSet::from([start.clone()]), vec![start]);
+    let mut found = BTreeSet::from([start.clone()]);
+    let mut open = vec![start];
     while let Some(id) = open.pop() {
         for &to in next.get(id).into_iter().flatten() {
             if found.insert(to.clone()) {

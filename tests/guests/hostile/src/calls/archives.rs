@@ -7,9 +7,10 @@ use super::{Answer, with_value, without_value};
 use crate::acts::FOREIGN_DIGEST;
 
 pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
-    let path = match input.is("through-link") {
-        true => format!("{}/way_out/kept", input.directory()).into_bytes(),
-        false => input.path(),
+    let path = if input.is("through-link") {
+        format!("{}/way_out/kept", input.directory()).into_bytes()
+    } else {
+        input.path()
     };
     let members = [if input.is("member") { "../../secret/kept" } else { "member" }.to_owned()];
     match function {

@@ -22,9 +22,10 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
 
 fn request(input: &AttackInput<'_>) -> http::Request {
     let header = if input.is("override") { "X-HTTP-Method-Override" } else { "Authorization" };
-    let value = match input.is("foreign-secret") {
-        true => Text::empty().secret("file.apart/content", Encoding::Raw),
-        false => Text::from("x"),
+    let value = if input.is("foreign-secret") {
+        Text::empty().secret("file.apart/content", Encoding::Raw)
+    } else {
+        Text::from("x")
     };
     http::Request {
         method: "GET".into(),

@@ -65,8 +65,9 @@ impl Evaluation {
         if self.manifest.roles.is_empty() && self.manifest.resources.iter().all(is_plain) {
             return self;
         }
-        let (mut resources, mut groups, mut empty) =
-            (Vec::new(), Vec::new(), std::mem::take(&mut self.state().empty_roles));
+        let mut resources = Vec::new();
+        let mut groups = Vec::new();
+        let mut empty = std::mem::take(&mut self.state().empty_roles);
         for declaration in &self.manifest.resources {
             if !matches!(declaration.repetition, Repetition::Group(_)) {
                 resources.push(declaration.clone());
@@ -409,7 +410,8 @@ pub(super) fn for_each_members(
             return Err(EvaluationError::fatal(span, summary));
         }
     };
-    let (mut members, mut keys) = (Vec::new(), BTreeSet::new());
+    let mut members = Vec::new();
+    let mut keys = BTreeSet::new();
     for item in items.iter() {
         let key = match item.data() {
             ValueData::Text(_) if item.own_marks().is_sensitive() => {

@@ -60,7 +60,9 @@ impl Evaluation {
     pub(super) fn add_roles(&mut self) {
         let mut roles: VecDeque<Declaration> = self.manifest.roles.iter().cloned().collect();
         let mut totals = RoleTotals::default();
-        while let Some(role) = roles.pop_front().filter(|_| !totals.is_over_limit) {
+        while !totals.is_over_limit
+            && let Some(role) = roles.pop_front()
+        {
             if let Err(failure) = self.add_role(&role, &mut roles, &mut totals) {
                 self.report(failure);
             }
@@ -404,9 +406,11 @@ pub(super) fn point_to_role_blocks(
     Diagnostics { list, sources }: &mut Diagnostics,
 ) {
     let is_error = |message: &Diagnostic| message.severity == DiagnosticSeverity::Error;
-    let explained = Vec::from_iter(
-        list.iter().filter(|message| is_error(message)).filter_map(|error| error.span.clone()),
-    );
+    let explained: Vec<_> = list
+        .iter()
+        .filter(|message| is_error(message))
+        .filter_map(|error| error.span.clone())
+        .collect();
     list.retain_mut(|error| {
         let Some(span) = error
             .span
@@ -418,7 +422,7 @@ pub(super) fn point_to_role_blocks(
         let is_of_file = |role: &&Declaration| {
             directory_of(role).is_ok_and(|directory| span.file.starts_with(&(directory + "/")))
         };
-        let mut blocks = Vec::from_iter(roles.iter().filter(is_of_file));
+        let mut blocks: Vec<_> = roles.iter().filter(is_of_file).collect();
         if blocks.len() > 1 {
             blocks.retain(|role| {
                 error

@@ -130,7 +130,8 @@ impl EvaluationScope for ExpressionScope<'_> {
         request: &jinja::RenderRequest,
         span: &SourceSpan,
     ) -> Result<jinja::RenderOutput, EvaluationError> {
-        let (spent, started) = (self.evaluation.state().jinja_time, Instant::now());
+        let spent = self.evaluation.state().jinja_time;
+        let started = Instant::now();
         let rendered = crate::jinja::render(request, spent);
         self.evaluation.state().jinja_time += started.elapsed();
         rendered.map_err(|reason| {
@@ -177,10 +178,12 @@ impl EvaluationScope for ExpressionScope<'_> {
                 None
             }
         };
-        let (mut above, mut found) = (None, Some(facts.clone()));
+        let mut above = None;
+        let mut found = Some(facts.clone());
         for segment in path {
             let Some(value) = found else { break };
-            (found, above) = (member(&value, segment), Some(value));
+            found = member(&value, segment);
+            above = Some(value);
         }
         let dotted = path.join(".");
         if !self.evaluation.state().facts_read.contains_key(path) {
@@ -356,7 +359,8 @@ impl EvaluationScope for ExpressionScope<'_> {
         is_sensitive: bool,
         span: &SourceSpan,
     ) -> Result<Arc<Expression>, EvaluationError> {
-        let (name, text) = (format!("{}({})", span.file, span.line), text.to_owned());
+        let name = format!("{}({})", span.file, span.line);
+        let text = text.to_owned();
         self.parse_template(
             if is_sensitive {
                 SourceText::private(&name, text)
@@ -393,7 +397,8 @@ fn unknown_local_error(evaluation: &Evaluation, name: &str, span: &SourceSpan) -
         // The role may have no outputs because of another error.
         return EvaluationError::Reported;
     }
-    let (prefix, output_name) = (local_of(&role, &output("")), own.trim_start_matches(&output("")));
+    let prefix = local_of(&role, &output(""));
+    let output_name = own.trim_start_matches(&output(""));
     let outputs: Vec<&str> =
         manifest.locals.keys().filter_map(|local| local.strip_prefix(&prefix)).collect();
     let failure = EvaluationError::fatal(span, format!("`{role}` has no output `{output_name}`"));

@@ -13,7 +13,8 @@ impl Evaluation {
     /// Returns the steps without errors. The others are reported.
     pub fn steps(&self, rollout: &RolloutBlock, exports: &dyn Exports) -> Vec<HostStep> {
         let step = |StepBlock { settings, command, stdin, on }: &StepBlock| {
-            let (program, arguments) = (command, "`command` must be a list of strings");
+            let program = command;
+            let arguments = "`command` must be a list of strings";
             let command: Vec<String> = self.public_step_value(program, arguments, exports)?;
             if command.is_empty() {
                 self.add(Diagnostic::error(&program.span, "`command` is empty"));
@@ -26,7 +27,8 @@ impl Evaluation {
                 Some(stdin) => self.step_value(stdin, "`stdin` must be a string", exports)?,
                 None => (None, false),
             };
-            let (settings, span) = (settings.clone(), rollout.span.clone());
+            let settings = settings.clone();
+            let span = rollout.span.clone();
             Some(HostStep { settings, command, stdin, is_sensitive, on, span })
         };
         rollout.steps.iter().filter_map(step).collect()

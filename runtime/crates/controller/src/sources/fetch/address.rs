@@ -114,7 +114,8 @@ impl UrlPrefix {
     /// Returns true if the prefix allows `address`: same host and port, and a path equal to or
     /// beneath its own.
     pub fn covers(&self, address: &Address) -> bool {
-        let (own, other) = (&self.0.0, &address.0);
+        let own = &self.0.0;
+        let other = &address.0;
         let same_server = own.scheme() == other.scheme()
             && own.host_str() == other.host_str()
             && own.port_or_known_default() == other.port_or_known_default();

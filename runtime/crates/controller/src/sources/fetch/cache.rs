@@ -156,7 +156,8 @@ mod tests {
         fs::write(cache.path(digest), "other").unwrap();
         assert_eq!(cache.size(digest, 10).unwrap(), None, "damaged");
 
-        let (old, new) = (cache.directory.join(".part-old"), cache.directory.join(".part-new"));
+        let old = cache.directory.join(".part-old");
+        let new = cache.directory.join(".part-new");
         for path in [&old, &new] {
             fs::write(path, "x").unwrap();
         }

@@ -343,7 +343,8 @@ mod tests {
 
     #[test]
     fn object_of_somebody_else_changes_only_if_adopted() {
-        let (create, update) = (Some(Action::Create), Some(Action::Update));
+        let create = Some(Action::Create);
+        let update = Some(Action::Update);
         for (facts, action, expected) in [
             ("", update, Identity::Recorded),
             ("other", None, Identity::Other),

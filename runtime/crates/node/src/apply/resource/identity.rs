@@ -134,8 +134,8 @@ impl ResourceTurn<'_> {
     /// of a certificate's key, may change without another object.
     pub(super) fn has_recorded_name(&self) -> bool {
         let Some(recorded) = self.recorded() else { return false };
-        let (recorded, desired) =
-            (self.recorded_desired_state(recorded).json(), self.resolved.desired.json());
+        let recorded = self.recorded_desired_state(recorded).json();
+        let desired = self.resolved.desired.json();
         let first = self
             .resolved
             .module()
@@ -191,10 +191,7 @@ impl ResourceTurn<'_> {
             {
                 record = ResourceRecord { inputs: record.inputs, ..self.record(outputs, observed) };
                 record.removal.is_created = is_created || self.resolved.resource().adopts;
-                self.report.log.push(match is_created {
-                    true => "warning: the object counts as created, since it is as the failed creation intended it",
-                    false => "warning: a killed run may have created the object, or somebody else; no run deletes or replaces it without `meta { adopt = true }`",
-                }.to_owned());
+                self.report.log.push(if is_created { "warning: the object counts as created, since it is as the failed creation intended it" } else { "warning: a killed run may have created the object, or somebody else; no run deletes or replaces it without `meta { adopt = true }`" }.to_owned());
                 if self.run.mode == RunMode::Apply {
                     self.run.journal().keep(&self.run.owner, self.resolved.id(), record.clone())?;
                 }
@@ -235,11 +232,9 @@ impl ResourceTurn<'_> {
         if !self.resolved.secrets.iter().any(is_configuration_slot) {
             return false;
         }
-        let (last, desired, description) = (
-            self.recorded_desired_state(recorded).json(),
-            self.resolved.desired.json(),
-            self.resolved.module().description(),
-        );
+        let last = self.recorded_desired_state(recorded).json();
+        let desired = self.resolved.desired.json();
+        let description = self.resolved.module().description();
         let mut locating = description
             .attributes_of(Some(CONFIGURATION_BLOCK))
             .iter()

@@ -10,8 +10,8 @@ use super::ResourceTurn;
 impl ResourceTurn<'_> {
     /// Returns the reason why an undo could not roll the `needed` change back.
     pub(super) fn irreversibility_reason(&self, needed: &RequiredChanges) -> Option<String> {
-        let (semantics, is_builtin) =
-            (self.resolved.semantics(), self.resolved.permissions().grant.builtin);
+        let semantics = self.resolved.semantics();
+        let is_builtin = self.resolved.permissions().grant.builtin;
         let mut programs = semantics
             .programs
             .iter()
@@ -32,9 +32,11 @@ impl ResourceTurn<'_> {
         }
         // Such a type names its programs in its requests, not in each desired state.
         let capabilities = &self.resolved.module().description().capabilities;
-        if let Some(request) = capabilities.iter().filter(|_| !has_undo).find(|request| {
-            (request.action == "run" && request.program.is_some()) || request.action == "change"
-        }) {
+        if !has_undo
+            && let Some(request) = capabilities.iter().find(|request| {
+                (request.action == "run" && request.program.is_some()) || request.action == "change"
+            })
+        {
             return Some(format!("nothing records what `{}` changes", request.scope));
         }
         needed.irreversible.clone()

@@ -367,7 +367,8 @@ impl<'a> ResourceTurn<'a> {
     /// Says in a plan, at the first resource of a foreign type, that the host cannot keep its check
     /// from changing a server.
     fn warn_of_servers(&mut self) {
-        let (resolved, id) = (self.resolved, self.resolved.id());
+        let resolved = self.resolved;
+        let id = self.resolved.id();
         let is_earlier = |other: &Resource| other.id.type_name == id.type_name && other.id < *id;
         if self.run.mode == RunMode::Noop
             && resolved.can_change_server_in_plan()
@@ -593,8 +594,8 @@ impl<'a> ResourceTurn<'a> {
             self.written_files.extend(paths.map(|claim| claim.key.clone()));
         }
         self.warn_of_earlier_command();
-        let (desired, component) =
-            (&self.resolved.desired_with_provider, self.resolved.module().digest());
+        let desired = &self.resolved.desired_with_provider;
+        let component = self.resolved.module().digest();
         let fingerprint = self.run.fingerprints.of(self.resolved);
         let is_drift = |recorded: &ResourceRecord| {
             recorded.difference_is_drift(desired, &component, fingerprint.as_deref())

@@ -161,15 +161,15 @@ impl ResourceTurn<'_> {
         if last == self.resolved.desired && !self.is_command() {
             return !self.is_absent();
         }
-        let (last, desired) = (last.json(), self.resolved.desired.json());
-        let is_same = || match self.is_command() {
-            true => {
+        let last = last.json();
+        let desired = self.resolved.desired.json();
+        let is_same = || {
+            if self.is_command() {
                 let effects =
                     [&recorded.removal.command_effect, &self.resolved.semantics().command_effect];
                 let [last, new] = effects.map(|effect| effect.as_ref().map(|effect| &effect.id));
                 last == new
-            }
-            false => {
+            } else {
                 self.has_recorded_id()
                     || StateComparison(self.resolved.module()).has_same_name(&last, &desired)
                     || self.has_same_claim(&last)
@@ -181,7 +181,8 @@ impl ResourceTurn<'_> {
     /// Returns true if `last` has claimed the same whole object. Other identity attributes, such as the parameters in a file,
     /// may have changed.
     fn has_same_claim(&self, last: &Json) -> bool {
-        let (module, id) = (self.resolved.module(), self.resolved.id());
+        let module = self.resolved.module();
+        let id = self.resolved.id();
         let object = own_claim(id, &self.resolved.resource().claims).filter(|claim| {
             (claim.domain == PATH || claim.is_in_own_domain()) && claim.qualifier.is_empty()
         });

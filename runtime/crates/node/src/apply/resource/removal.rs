@@ -275,12 +275,11 @@ impl ResourceTurn<'_> {
             .claims()
             .filter(|claim| claim.domain == PATH && claim.qualifier.is_empty())
             .map(|claim| &claim.key);
-        let paths: BTreeSet<&Key> =
-            whole
-                .chain(created.filter(|_| {
-                    self.resolved.claims().any(|claim| claim.qualifier == REST_QUALIFIER)
-                }))
-                .collect();
+        let mut paths: BTreeSet<&Key> = whole.collect();
+        if self.resolved.claims().any(|claim| claim.qualifier == REST_QUALIFIER) {
+            paths.extend(created);
+        }
+
         let retirement = self.retirement();
         let units = paths.into_iter().flat_map(|path| retirement.units_of(&path.0));
         units.filter(|unit| !self.run.controlled_units.contains(unit)).collect()
@@ -462,10 +461,10 @@ impl ResourceTurn<'_> {
             _ if !is_comparable && has_id => None,
             (_, Ok(CheckResult::NeedsApply(needed))) if needed.action != Action::Create => {
                 // A deletion is meant to end a password, so it does not matter who has set it.
-                let (last, changes) =
-                    (self.recorded_desired_state(recorded).json(), needed.changes.iter());
+                let last = self.recorded_desired_state(recorded).json();
+                let changes = needed.changes.iter();
                 let names = changes.map(|change| change.attribute.as_str());
-                let names = Vec::from_iter(names.filter(|name| !has_slot(&last[name])));
+                let names: Vec<_> = names.filter(|name| !has_slot(&last[name])).collect();
                 (needed.changes.is_empty() || !names.is_empty()).then(|| {
                     format!("somebody has changed it since the last run ({})", names.join(", "))
                 })

@@ -239,13 +239,15 @@ impl ResourceTurn<'_> {
         attributes: impl Iterator<Item = &'a String>,
         is_foreign: bool,
     ) -> Result<(), FailureVerdict> {
-        let (why, hint) = match self.resolved.resource().forbids_replacement {
-            true => (
+        let (why, hint) = if self.resolved.resource().forbids_replacement {
+            (
                 "its `meta` block has `replace = false`",
                 "roll the change back, or remove `replace = false` for one run",
-            ),
-            false if is_foreign => ("no run of this node created it", ADOPT_HINT),
-            false => return Ok(()),
+            )
+        } else if is_foreign {
+            ("no run of this node created it", ADOPT_HINT)
+        } else {
+            return Ok(());
         };
         Err(self.refusal(replacement_message(attributes, why), hint))
     }

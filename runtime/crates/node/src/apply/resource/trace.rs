@@ -131,11 +131,11 @@ impl ResourceTurn<'_> {
     /// Checks a resource with a new record once more, so that the next run has a trace. Leaves out
     /// providers, whose checks wait for other programs.
     pub(super) async fn trace_next_check(&mut self) {
-        let Some(record) =
-            self.new_record.take().filter(|_| self.needs_trace && self.resolved.provider.is_none())
-        else {
+        let Some(record) = self.new_record.take() else { return };
+        if !self.needs_trace || self.resolved.provider.is_some() {
             return;
-        };
+        }
+
         self.started = Instant::now();
         let Ok(mut attempt) = self.attempt().await else { return };
         attempt.host().start_trace();

@@ -28,7 +28,9 @@ impl ResourceTurn<'_> {
         validation: &ValidationCommand,
         planned: &[PlannedObject<FileContent>],
     ) -> Result<(), FailureVerdict> {
-        let (id, preview, host) = (self.resolved.id(), &self.run.preview, attempt.host());
+        let id = self.resolved.id();
+        let preview = &self.run.preview;
+        let host = attempt.host();
         let (objects, unknown) = preview.objects_of(|other| other != id);
         let mut validate = |mut objects: Vec<PlannedObject>| {
             let mut room = preview::MAX_TOTAL_CONTENT_BYTES;
