@@ -55,9 +55,10 @@ pub(super) fn run(
         let run = |run: &TestRun| match &run.machine {
             None => Ok(tests_of_file.run(run, None)?.0),
             Some(machine) => {
-                let named = match machine.image.contains("://") {
-                    true => PathBuf::from(&machine.image),
-                    false => file.with_file_name(&machine.image),
+                let named = if machine.image.contains("://") {
+                    PathBuf::from(&machine.image)
+                } else {
+                    file.with_file_name(&machine.image)
                 };
                 if args.image.is_none()
                     && !machine.image.contains("://")
