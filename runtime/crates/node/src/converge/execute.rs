@@ -82,10 +82,7 @@ impl Convergence<'_> {
         let declared =
             self.admitted.catalog.resources.iter().filter(|resource| !resource.is_removal);
         keys.retain(|key| {
-            !declared
-                .clone()
-                .filter_map(|resource| resource.state.desired())
-                .any(|state| state.text().contains(key))
+            !declared.clone().any(|resource| removals::declares_entry(resource, key))
         });
         Ok(keys)
     }

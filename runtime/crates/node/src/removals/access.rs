@@ -26,16 +26,18 @@ fn access_of(resource: &Resource) -> Option<&Access> {
 
 /// Returns true if `heir` declares each key or rule of `access` again.
 pub(super) fn is_repeated(access: &Access, heir: &Resource) -> bool {
-    let new = access_of(heir).map_or(&[][..], |access| &access.entries);
+    !access.entries.is_empty() && access.entries.iter().all(|old| declares_entry(heir, old))
+}
+
+/// Returns true if the resource gives access through this key or rule.
+pub(crate) fn declares_entry(resource: &Resource, entry: &str) -> bool {
+    let mut declared = access_of(resource).into_iter().flat_map(|access| &access.entries);
     // One type names a key by its data, and another by its whole line.
-    let has_words = |line: &str, entry: &str| {
-        line == entry || line.split_whitespace().any(|word| word == entry)
-    };
-    !access.entries.is_empty()
-        && access
-            .entries
-            .iter()
-            .all(|old| new.iter().any(|new| has_words(new, old) || has_words(old, new)))
+    declared.any(|own| has_word(own, entry) || has_word(entry, own))
+}
+
+fn has_word(line: &str, entry: &str) -> bool {
+    line == entry || line.split_whitespace().any(|word| word == entry)
 }
 
 /// Returns the deletion that removes `line`.

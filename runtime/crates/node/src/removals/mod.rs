@@ -36,7 +36,7 @@ use runtime_model::report::{Note, NoteKind, Outcome, ResourceReport, Severity};
 use runtime_state::journal::ResourceRecord;
 use runtime_state::{ClaimHolding, DroppedPart, OldObjects, StateView, Store};
 
-pub(crate) use self::access::GatedAccess;
+pub(crate) use self::access::{GatedAccess, declares_entry};
 use self::decide::{Account, Departure, Fate, Heir, decide};
 pub(crate) use self::gather::has_lost_access;
 use self::gather::{Survey, Undeclared};
