@@ -35,6 +35,7 @@ impl RunClaims {
     ) -> Self {
         let mut all = Self::default();
         let mut directories = RealDirectories::default();
+
         for (planned, resource) in plan.resources.iter().zip(&admitted.catalog.resources) {
             let mut claims = match planned {
                 NodeResource::Resolved(resolved) => resolved.claims().cloned().collect(),
@@ -50,6 +51,7 @@ impl RunClaims {
                     resource.all_claims().cloned().collect()
                 }
             };
+
             directories.add_claims(node, &mut claims);
             let mut taken = ResourceClaims {
                 resource: resource.id.clone(),
@@ -57,6 +59,7 @@ impl RunClaims {
                 declared: None,
                 digest: None,
             };
+
             if let NodeResource::Resolved(resolved) = planned {
                 let modules = (
                     resolved.module().digest(),
@@ -79,8 +82,10 @@ impl RunClaims {
                     _ => declared_attributes(resolved, &taken.claims, fingerprints),
                 };
             }
+
             all.taken.push(taken);
         }
+
         all
     }
 }
@@ -102,6 +107,7 @@ fn declared_attributes(
         &[]
     };
     let mut attributes = non_default_attributes(resolved.desired.json(), described)?;
+
     if let Some(provider) = &resolved.provider {
         let options =
             non_default_attributes(provider.to_recorded().options, provider.described_options())?;
@@ -109,6 +115,7 @@ fn declared_attributes(
             options.into_iter().map(|(name, value)| (format!("{}.{name}", provider.name()), value)),
         );
     }
+
     let attributes = CanonicalJson::new(&Json::Object(attributes)).ok()?;
     // Reversed, because the name of one slot can begin with that of another.
     let with_fingerprints = |text: String, slot: &SecretSlot| match fingerprints.of_value(slot) {

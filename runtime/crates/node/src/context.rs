@@ -85,11 +85,13 @@ impl RunContext {
             .into_iter()
             .chain(inputs.iter().map(|path| Some(path.as_path()).filter(|path| is_file(path))))
             .chain([Some(request.state_dir.as_path()), Some(request.secrets_dir.as_path())]);
+
         // A later run on the root itself uses these, whatever the options of this run name.
         let usual: Vec<PathBuf> =
             DEFAULT_RUNTIME_PATHS.iter().map(|place| request.root.join(place)).collect();
         let protected: Vec<&Path> =
             own.flatten().chain(usual.iter().map(PathBuf::as_path)).collect();
+
         let runner = Runner::this_program()
             .with_interrupt(Arc::clone(&request.interrupt))
             .passing_stdout(request.passes_stdout);
@@ -100,6 +102,7 @@ impl RunContext {
         };
         let node = Node::open_with(&request.root, &protected, runner)?;
         let node = node.revealing(request.revealed.clone()).allowing(without_sandbox);
+
         // Programs of manifests may run this program, but read none of its files.
         let readable = request.program.as_deref();
         let hidden = protected.iter().filter(|path| Some(**path) != readable);
@@ -111,6 +114,7 @@ impl RunContext {
                 })
                 .collect(),
         );
+
         Ok(Self {
             node: Arc::new(node),
             engine: request.start_engine()?,

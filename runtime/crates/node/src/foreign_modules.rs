@@ -64,6 +64,7 @@ impl ForeignModules {
         let owner = &admitted.catalog.owner;
         let open = view.open_intents(Some(owner))?;
         let open = open.into_iter().map(|intent| (intent.resource, intent.component));
+
         for (resource, earlier) in view.recorded_components(owner)?.into_iter().chain(open) {
             if let Some(module) = admitted.modules.get(&resource.type_name)
                 && !self.may_inherit(module, earlier)
@@ -81,6 +82,7 @@ impl ForeignModules {
                 return Err(ErrorKind::Refused.error(message).hint(hint).into());
             }
         }
+
         Ok(())
     }
 }

@@ -27,6 +27,7 @@ pub(crate) fn store(
 ) -> Result<(), StoreError> {
     let path = request.state_dir.join(FILE_NAME);
     let mut all: ChecksByOwner = read_json(&path).unwrap_or_default();
+
     let applies = |id: &ResourceId| {
         reports.iter().any(|report| report.id == *id && report.outcome != Outcome::Skipped)
     };
@@ -36,11 +37,13 @@ pub(crate) fn store(
         .filter(|resource| !resource.health.is_empty() && applies(&resource.id));
     let checks: Vec<_> =
         checked.map(|resource| (resource.id.clone(), resource.health.clone())).collect();
+
     if !request.walk.selection.is_everything()
         || all.get(&catalog.owner).map_or(checks.is_empty(), |stored| *stored == checks)
     {
         return Ok(());
     }
+
     all.insert(catalog.owner.clone(), checks);
     write_json(&path, &all)
 }
@@ -59,6 +62,7 @@ pub(crate) fn failures_of_others(
                 && check.when != Some(HealthTime::Status)
                 && context.policy.health_check_refusal(&id, check).is_none()
         });
+
         if let Some(health) =
             check_all(&context.node, &checks).filter(|health| !health.status.is_healthy())
         {
@@ -68,6 +72,7 @@ pub(crate) fn failures_of_others(
             failures.push(ResourceReport { health: Some(health), ..report });
         }
     }
+
     Ok(failures)
 }
 
@@ -96,9 +101,11 @@ pub(crate) fn failing(
     catalog: &Catalog,
 ) -> Result<Vec<Health>, StoreError> {
     let mut all: ChecksByOwner = read_json(&request.state_dir.join(FILE_NAME)).unwrap_or_default();
+
     let left_out = request.walk.selection.left_out(catalog);
     let selected = catalog.resources.iter().filter(|resource| !left_out.contains_key(&resource.id));
     let declared: Vec<_> = selected.flat_map(|resource| &resource.health).collect();
+
     // Many tries are for a service that starts. Here they would only delay its repair.
     let briefly = |check: &Health| Health { tries: check.tries.min(3), ..check.clone() };
     let mut failing = Vec::new();
@@ -112,6 +119,7 @@ pub(crate) fn failing(
             );
         }
     }
+
     Ok(failing)
 }
 

@@ -47,6 +47,7 @@ impl ClaimsOfOthers for LinkedClaims {
             // An overlap that admission has accepted is an object which both manifests share.
             moved.iter().any(overlaps) && !own.iter().any(overlaps)
         })?;
+
         let holder = ObjectHolder {
             resource: other.held.resource.to_string(),
             path: other.held.claim.key.0.clone(),

@@ -52,11 +52,13 @@ fn migrated_record(module: &Module, record: &ResourceRecord) -> Result<ResourceR
     if record.schema_version > to {
         return Err("use a bundle with the newer module".to_owned());
     }
+
     let desired_state =
         DesiredState::read(record.inputs.json(), module.description().has_providers)?;
     let state = RecordedState { inputs: desired_state.desired, outputs: record.outputs.clone() };
     let migrate = || module.session("migrate")?.migrate(record.schema_version, &state);
     let state = on_large_stack(migrate).map_err(|error: DefinitionError| error.to_string())?;
+
     let inputs = canonical_json(
         &DesiredState { desired: state.inputs, provider: desired_state.provider }.json(),
     )?;

@@ -38,10 +38,13 @@ pub fn recover(request: &NodeRequest, accepted: &[ResourceId]) -> Result<Recover
     request.require_policy(state.view())?;
     let mut session = Session::new(request, state)?;
     session.context.node.protect(&request.state_dir)?;
+
     crate::undo::complete_interrupted(&mut session)?;
+
     let mut store = session.state.take_store().expect("the lock is exclusive");
     let context = &session.context;
     let admitted = bundle.map(|bundle| context.admit(bundle)).transpose()?;
+
     let id = random_run_id();
     store.begin_run(&RunStart {
         author: None,
@@ -50,6 +53,7 @@ pub fn recover(request: &NodeRequest, accepted: &[ResourceId]) -> Result<Recover
         owner: None,
         at: now_unix_ms(),
     })?;
+
     let (mut store, mut recovery) = settle_open(store, &id, None, admitted.as_ref(), context)?;
     for intent in store
         .view()
@@ -66,6 +70,7 @@ pub fn recover(request: &NodeRequest, accepted: &[ResourceId]) -> Result<Recover
         recovery.unresolved.remove(&intent.resource);
         recovery.recovered.push(intent.resource);
     }
+
     let ending =
         if recovery.unresolved.is_empty() { RunEnding::Converged } else { RunEnding::Unresolved };
     store.end_run(
@@ -114,13 +119,16 @@ fn settle_open(
     if open.is_empty() {
         return Ok((store, apply::SettledIntents::default()));
     }
+
     let known =
         modules_for(&open, admitted, context).map_err(|error| end_early(&mut store, id, error))?;
     let modules = apply::RecoveryModules { types: &known.modules, providers: &known.providers };
+
     let journal = Journal::start(store, id.clone()).map_err(NodeError::Thread)?;
     let recovery =
         context.runtime.block_on(apply::recover(&open, &modules, &context.node, &journal.handle()));
     let mut store = journal.finish()?;
+
     match recovery {
         Ok(mut recovery) => {
             let secrets = context.node.known_secrets();
@@ -160,6 +168,7 @@ fn modules_for(
             admission::builtin_modules(&types, &context.policy, &context.engine)?
         }
     };
+
     if let Some(admitted) = admitted {
         known.modules.extend(admitted.modules.clone());
         // Built-in providers serve only built-in types.
@@ -170,6 +179,7 @@ fn modules_for(
             known.providers.entry(type_name).or_default().extend(of_type);
         }
     }
+
     known.modules.retain(|name, module| {
         let mut of_type = open.iter().filter(|intent| intent.resource.type_name == *name);
         of_type.all(|intent| context.foreign_modules.may_inherit(module, intent.component))

@@ -180,6 +180,7 @@ impl NodeRequest {
     pub fn open_bundle(&self) -> Result<Bundle, NodeError> {
         let location = self.location();
         let cache = |owner: &OwnerName| CacheFile::Compiled.read(&location, owner);
+
         match &self.manifest {
             Some(manifest) => {
                 // The compiler alone would start an engine with too few slots for the run.

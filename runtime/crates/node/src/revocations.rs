@@ -169,6 +169,7 @@ impl Revocations {
             });
             revocations.binding = binding;
         }
+
         revocations.records = Mutex::new(records);
         Ok(revocations)
     }
@@ -235,6 +236,7 @@ impl Revocations {
         let sources: BTreeSet<_> = self.binding.values().map(|record| &record.source).collect();
         let left_out = request.walk.selection.left_out(catalog);
         let assets = Arc::clone(&resolved.assets) as Arc<dyn AssetSource>;
+
         let mut rights = Vec::new();
         for resource in &resolved.resources {
             // A resource that reads the outputs of others is judged at its turn, and so is one whose check fails now.
@@ -247,6 +249,7 @@ impl Revocations {
                 rights.extend(planned.unwrap_or_default());
             }
         }
+
         self.refusal(&rights, &context.node)
     }
 
@@ -270,6 +273,7 @@ impl Revocations {
             let digests = record.earlier_settings.iter().chain([digest]);
             by_digest.extend(digests.map(|digest| (digest, &record.by)));
         }
+
         let returning: BTreeMap<&str, &Applier> = planned
             .iter()
             .filter_map(|right| Some((&*right.description, *by_digest.get(&self.digest(right))?)))
@@ -313,6 +317,7 @@ impl Revocations {
         declared: Option<&Access>,
     ) -> bool {
         let gives_access = declared.is_some() || resource.access().is_some();
+
         let paths: BTreeSet<&[u8]> =
             written_files.filter(|path| gives_access || may_list_rights(path)).collect();
         let mut sources: BTreeSet<_> =
@@ -320,6 +325,7 @@ impl Revocations {
         if may_write(resource, &RightSource::Sudo) {
             sources.insert(RightSource::Sudo);
         }
+
         let accounts = changed_objects(resource, Domain::User);
         sources.extend(accounts.iter().flat_map(|name| node.sources_of_account(name)));
         for name in changed_objects(resource, Domain::Group) {
@@ -333,6 +339,7 @@ impl Revocations {
         for entry in declared.iter().flat_map(|access| &access.entries) {
             rights.extend(paths.iter().flat_map(|path| declared_rights(path, entry)));
         }
+
         for source in &sources {
             let count = self.lock().values().filter(|record| record.source == *source).count();
             let room = MAX_RECORDS_OF_SOURCE.saturating_sub(count);
@@ -479,19 +486,23 @@ fn planned_rights(
 
     // A resource that deletes an account, or disables a missing one, gives nothing.
     let may_create = |effect: &Effect| effect.actions.iter().any(|action| action == "create");
+
     if !resource.has_effect(may_create) {
         return rights;
     }
+
     let groups = objects(resource, Domain::Group, |_| true);
     for name in affected_accounts(resource) {
         rights.extend(host.planned_rights_of_account(&name, &groups));
     }
+
     for name in changed_objects(resource, Domain::User) {
         for change in needed.changes.iter().filter(|change| change.before.is_some()) {
             let Some(after) = &change.after else { continue };
             rights.push(Right::setting(&name, &change.attribute, &after.to_string()));
         }
     }
+
     rights
 }
 

@@ -31,6 +31,7 @@ pub(crate) fn write(
     mut premises: BTreeMap<ResourceId, Premises>,
 ) -> Result<(), NodeError> {
     let Some(path) = &request.save_plan else { return Ok(()) };
+
     let mut runs = view.recorded_by(&report.owner)?;
     let changing = report
         .resources
@@ -54,6 +55,7 @@ pub(crate) fn write(
         premises,
     };
     let text = serde_json::to_string_pretty(&plan).expect("a plan is plain data") + "\n";
+
     // A new file takes the name, since another user may have put a link or a file of their own
     // there.
     let replace = || private_directory::replace(path, text.as_bytes(), 0o600, Durability::Cached);
@@ -88,6 +90,7 @@ fn last_undo(view: &StateView, owner: &OwnerName) -> Result<Option<RunId>, NodeE
 #[expect(clippy::disallowed_methods, reason = "reads the file that the user named")]
 pub fn read(path: &Path) -> Result<Arc<SavedPlan>, NodeError> {
     let failed = |source| NodeError::ReadPlan { path: path.to_owned(), source };
+
     let mut text = Vec::new();
     File::open(path)
         .map_err(failed)?
@@ -99,6 +102,7 @@ pub fn read(path: &Path) -> Result<Arc<SavedPlan>, NodeError> {
             .error(format!("`{}` exceeds the limit of {MAX_PLAN_BYTES} bytes", path.display()))
             .into());
     }
+
     match serde_json::from_slice::<SavedPlan>(&text) {
         Ok(plan) if plan.plan_version == PLAN_VERSION => Ok(Arc::new(plan)),
         other => {
@@ -133,6 +137,7 @@ pub(crate) fn check(
             .hint(PLAN_AGAIN)
             .into())
     };
+
     if !plan.is_for_release(release) {
         return stale("it was made for another manifest, or for another version of it");
     }
@@ -142,6 +147,7 @@ pub(crate) fn check(
     if last_undo(view, &plan.report.owner)?.is_some_and(|undo| Some(undo) != plan.last_undo) {
         return stale("a later undo has changed the node");
     }
+
     let runs = view.recorded_by(&plan.report.owner)?;
     match plan.premises.iter().find(|(id, premises)| runs.get(id) != premises.run.as_ref()) {
         Some((id, _)) => stale(&format!("a later run has changed `{id}`")),

@@ -48,6 +48,7 @@ pub(crate) fn decode(run: &RunId, text: &str) -> Result<Report, NodeError> {
     struct Version {
         report_version: u32,
     }
+
     let unreadable = |source| {
         NodeError::from(
             ErrorKind::Io.error(format!("cannot read the report of run `{run}`")).cause(source),
@@ -66,6 +67,7 @@ pub(crate) fn decode(run: &RunId, text: &str) -> Result<Report, NodeError> {
         .map_err(serde_json::Error::io)
         .map_err(unreadable)?;
     let json = json.as_deref().unwrap_or(text);
+
     let version = serde_json::from_str::<Version>(json).map_err(unreadable)?.report_version;
     if version != REPORT_VERSION {
         let message = format!(
@@ -76,6 +78,7 @@ pub(crate) fn decode(run: &RunId, text: &str) -> Result<Report, NodeError> {
             .hint("use the version of `runtime` that wrote the report")
             .into());
     }
+
     serde_json::from_str(json).map_err(unreadable)
 }
 

@@ -81,6 +81,7 @@ pub(crate) fn failure_notes(
     if is_rehearsal || reports.iter().all(|report| report.outcome != Outcome::Changed) {
         return Vec::new();
     }
+
     let failed = catalog
         .resources
         .iter()
@@ -89,11 +90,13 @@ pub(crate) fn failure_notes(
     let effects = failed.flat_map(|(resource, _)| resource.all_effects());
     let units = effects.filter(|effect| effect.domain == Domain::Unit.as_str());
     let named: BTreeSet<_> = units.map(|effect| effect.key.to_string()).collect();
+
     let failures =
         node.systemd().recent_failures(began.elapsed(), Instant::now() + SYSTEMD_TIMEOUT);
     let others = failures.into_iter().flatten().filter(|(unit, wholes)| {
         !named.contains(unit) && !wholes.iter().any(|whole| named.contains(whole))
     });
+
     let note = |(unit, _)| Note {
         kind: None,
         severity: Severity::Warning,

@@ -21,12 +21,14 @@ use super::AdmissionError;
 pub(super) fn check(resource: &Resource, module: &Module) -> Result<(), AdmissionError> {
     check_blocks(resource, module.description())?;
     check_attributes(resource, module.description())?;
+
     let footprint = module.footprint(
         &resource.id,
         Rc::new(ResourceLiterals { state: Rc::new(resource.state.clone()), block: None }),
     );
     let footprint = footprint
         .map_err(|source| AdmissionError::Definition { resource: resource.id.clone(), source })?;
+
     let same = [
         ("claims", footprint.claims == resource.claims),
         ("effects", footprint.effects == resource.effects),
@@ -77,6 +79,7 @@ pub(super) fn check_options(
             return Err(invalid_attribute(resource, &format!("{}.{name}", provider.name), reason));
         }
     }
+
     match provider
         .options
         .iter()
@@ -124,6 +127,7 @@ fn literal(expression: Option<&Expression>) -> Result<Option<Json>, ParameterErr
 fn check_blocks(resource: &Resource, description: &Description) -> Result<(), AdmissionError> {
     let parts = resource.state.deferred_parts();
     let mut declared_blocks: BTreeSet<(&str, Option<&str>)> = BTreeSet::new();
+
     for block in parts.iter().filter_map(|(block, _)| *block) {
         let name = block.name.as_str();
         let label = block.label.as_deref();
@@ -133,11 +137,13 @@ fn check_blocks(resource: &Resource, description: &Description) -> Result<(), Ad
         if label.is_some() != (described.kind == BlockKind::Labelled) {
             return Err(invalid_attribute(resource, name, "missing or unexpected label".into()));
         }
+
         let first = declared_blocks.insert((name, label));
         if !first && described.kind != BlockKind::Repeated {
             return Err(invalid_attribute(resource, name, "duplicate block".into()));
         }
     }
+
     match description.blocks.iter().find(|block| {
         block.required && !declared_blocks.iter().any(|(name, _)| *name == block.name)
     }) {

@@ -123,7 +123,9 @@ pub fn admit(
         Some(catalog) => Arc::clone(catalog),
         None => Arc::new(bundle.catalog()?),
     };
+
     let mut signed = SignedModules::of(&bundle, engine.builtins())?;
+
     let granted = modules::decide(&catalog, &signed, policy)?;
     let of_providers = providers::decide(&catalog, &signed, policy)?;
     let secret_readers = secrets::decide(&catalog, bundle.digest(), policy)?;
@@ -132,10 +134,13 @@ pub fn admit(
     if !refusals.is_empty() {
         return Err(AdmissionError::Policy(refusals));
     }
+
     let policy_record =
         record::to_json_text(&catalog, &granted, &of_providers.granted, &secret_readers);
+
     let modules = modules::load(&bundle, &catalog, granted, engine)?;
     let providers = providers::load(&bundle, &catalog, of_providers.granted, engine)?;
+
     signed.retain(|digest| {
         modules.values().any(|module| module.module.digest() == digest)
             || providers
@@ -143,14 +148,18 @@ pub fn admit(
                 .flat_map(BTreeMap::values)
                 .any(|admitted| admitted.provider.digest() == digest)
     });
+
     let is_compiled_here = bundle.compiled_catalog().is_some();
     let cache = if is_compiled_here { None } else { cache(&catalog.owner) };
     recompute::check(&catalog, &modules, &providers, is_compiled_here, cache.as_ref())?;
     target::check(&catalog.target_facts, facts)?;
+
     providers::drop_unchecked_footprints(&mut catalog, &providers);
+
     let mut notes = of_providers.notes;
     notes.extend(unused_rules(&catalog, policy));
     let provider_preferences = providers::provider_preferences(&catalog, policy);
+
     Ok(AdmittedBundle {
         bundle,
         catalog,

@@ -39,6 +39,7 @@ pub(super) fn decide(
 ) -> Result<BTreeMap<TypeName, ComponentGrant>, AdmissionError> {
     let mut granted = BTreeMap::new();
     let mut refusals = Vec::new();
+
     for (name, required) in required_access::by_type(catalog) {
         let digest = catalog.modules[name].component;
         let identity = ModuleIdentity {
@@ -55,6 +56,7 @@ pub(super) fn decide(
             Decision::Refused(refusal) => refusals.push(refusal),
         }
     }
+
     if refusals.is_empty() { Ok(granted) } else { Err(AdmissionError::Policy(refusals)) }
 }
 
@@ -72,6 +74,7 @@ pub(super) fn load(
             load_component(bundle, &name, entry.component, &granted.grant, engine)?.into_type();
         let module = loaded
             .map_err(|source| AdmissionError::Component { type_name: name.clone(), source })?;
+
         let expected = format!("{name}, schema version {}", entry.schema_version);
         let found = format!(
             "{}, schema version {}",
@@ -85,8 +88,10 @@ pub(super) fn load(
                 found,
             });
         }
+
         modules.insert(name, admit_module(module, granted.grant)?);
     }
+
     Ok(modules)
 }
 
@@ -127,6 +132,7 @@ pub fn builtin_modules(
         if !types.iter().any(|&name| name == builtin.name || Some(name) == served) {
             continue;
         }
+
         let name: TypeName =
             builtin.name.parse().expect("the build checks the names of built-in modules");
         let required = BTreeSet::new();
@@ -138,6 +144,7 @@ pub fn builtin_modules(
             required: &required,
         };
         let Decision::Granted { grant, .. } = policy.decide(&identity) else { continue };
+
         let loaded = engine.load_builtin(builtin);
         match loaded
             .map_err(|source| AdmissionError::Component { type_name: name.clone(), source })?
@@ -154,6 +161,7 @@ pub fn builtin_modules(
             }
         }
     }
+
     Ok(builtins)
 }
 

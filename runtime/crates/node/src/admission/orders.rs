@@ -32,10 +32,12 @@ pub(super) fn check_derived(
             error => AdmissionError::Order(OrderError::Relation(error)),
         });
     }
+
     let derived: BTreeSet<Edge> = edges.into_sorted().into_iter().collect();
     let mut in_catalog: BTreeSet<Edge> =
         catalog.edges.iter().filter(|edge| edge.reason.is_derived()).cloned().collect();
     in_catalog.retain(|edge| derived.contains(edge) || !relations.may_be_early(edge));
+
     match first_edge_difference(&derived, &in_catalog) {
         Some(error) => Err(AdmissionError::Order(error)),
         None => Ok(()),
@@ -51,6 +53,7 @@ fn first_edge_difference(
         (&edge.prerequisite, &edge.dependent) == (&other.prerequisite, &other.dependent)
     };
     let boxed = |edge: &Edge| Box::new(edge.clone());
+
     let missing = derived.difference(in_catalog).next();
     if let Some(missing) = missing {
         let instead = in_catalog.difference(derived).find(|other| same_ends(missing, other));
@@ -61,6 +64,7 @@ fn first_edge_difference(
             None => OrderError::Missing(boxed(missing)),
         });
     }
+
     in_catalog.difference(derived).next().map(|extra| OrderError::Fabricated(boxed(extra)))
 }
 
@@ -68,6 +72,7 @@ fn first_edge_difference(
 /// checked during the run.
 pub(super) fn check_subscriptions(catalog: &Catalog) -> Result<(), AdmissionError> {
     let rejects_refresh = |state: &CatalogState| matches!(state, CatalogState::Compiled { semantics, .. } if !semantics.accepts_refresh);
+
     let unrefreshable: BTreeSet<&ResourceId> = catalog
         .resources
         .iter()
@@ -78,6 +83,7 @@ pub(super) fn check_subscriptions(catalog: &Catalog) -> Result<(), AdmissionErro
         .edges
         .iter()
         .find(|edge| edge.reason.is_subscription() && unrefreshable.contains(&edge.dependent));
+
     match invalid_edge {
         Some(Edge { prerequisite, dependent, .. }) => {
             let prerequisite = prerequisite.clone();
@@ -94,11 +100,13 @@ pub(super) fn check_reads(catalog: &Catalog, modules: &Modules) -> Result<(), Ad
     let references = catalog.edges.iter().filter(|edge| edge.reason == EdgeReason::Reference);
     let references: BTreeSet<(&ResourceId, &ResourceId)> =
         references.map(|edge| (&edge.prerequisite, &edge.dependent)).collect();
+
     for resource in &catalog.resources {
         for (attribute, expression) in expressions(resource) {
             for (read, name) in referenced_values(expression) {
                 let description = modules[&read.type_name].module.description();
                 let exported = description.attribute(name).is_some_and(|found| found.exported);
+
                 if !exported && description.output(name).is_none() {
                     let reason =
                         format!("`{read}.{}` is neither an export nor an output", escape(name));
@@ -108,6 +116,7 @@ pub(super) fn check_reads(catalog: &Catalog, modules: &Modules) -> Result<(), Ad
                         reason,
                     });
                 }
+
                 if !references.contains(&(read, &resource.id)) {
                     let prerequisite = read.clone();
                     let dependent = resource.id.clone();
@@ -120,6 +129,7 @@ pub(super) fn check_reads(catalog: &Catalog, modules: &Modules) -> Result<(), Ad
             }
         }
     }
+
     Ok(())
 }
 

@@ -45,6 +45,7 @@ pub(super) fn decide(
     let mut refusals = Vec::new();
     let forced_providers: BTreeSet<(&TypeName, &ProviderName)> =
         catalog.resources.iter().filter_map(forced_provider).collect();
+
     for (type_name, known) in &catalog.providers {
         let is_builtin_type = catalog
             .modules
@@ -52,8 +53,10 @@ pub(super) fn decide(
             .is_some_and(|entry| policy.builtin_version(type_name, entry.component).is_some());
         for (name, entry) in known {
             let Ok(module) = module_name(type_name, name) else { continue };
+
             let required = required_access::of_provider(catalog, type_name, name);
             let builtin = policy.builtin_version(&module, entry.component);
+
             if builtin.is_some() && !is_builtin_type {
                 let reason = format!(
                     "the built-in provider `{name}` serves only the built-in type `{type_name}`"
@@ -61,6 +64,7 @@ pub(super) fn decide(
                 refusals.push(Refusal { reason, rule: None });
                 continue;
             }
+
             let identity = ModuleIdentity {
                 name: &module,
                 digest: entry.component,
@@ -87,6 +91,7 @@ pub(super) fn decide(
             }
         }
     }
+
     if refusals.is_empty() { Ok(decisions) } else { Err(AdmissionError::Policy(refusals)) }
 }
 
@@ -125,6 +130,7 @@ pub(super) fn load(
                 &granted.grant,
                 engine,
             )?;
+
             let expected = format!(
                 "the provider {name} of {type_name}, schema version {}",
                 entry.schema_version
@@ -149,10 +155,12 @@ pub(super) fn load(
             if expected != found {
                 return Err(other(found));
             }
+
             let of_type = providers.entry(type_name.clone()).or_default();
             of_type.insert(name, admit_provider(provider, granted.grant)?);
         }
     }
+
     Ok(providers)
 }
 
@@ -165,6 +173,7 @@ pub(super) fn drop_unchecked_footprints(catalog: &mut Arc<Catalog>, admitted: &A
     let has_refused = |(type_name, known): (&TypeName, &BTreeMap<ProviderName, _>)| {
         known.keys().any(|name| is_refused(type_name, name))
     };
+
     // A change may copy the whole catalog.
     if !catalog.providers.iter().any(has_refused) {
         return;
@@ -224,8 +233,10 @@ fn check_candidate(
     let failed = |source| AdmissionError::Definition { resource: resource.id.clone(), source };
     let disagrees =
         |what| Err(AdmissionError::CatalogMismatch { resource: resource.id.clone(), what });
+
     let desired = resource.state.desired().map(|desired| desired.json());
     let desired = desired.as_ref();
+
     match candidate {
         ProviderOptions::Compiled { options, semantics, added } => {
             let validated = provider.validate(options, base, desired).map_err(failed)?;
@@ -283,6 +294,7 @@ fn answer_without_options(
     if let Some(missing) = missing_option(provider) {
         return NoOptionsAnswer::Rejected((missing.message, missing.hint));
     }
+
     let no_options = || Rc::new(NoOptions(provider.clone()));
     let compiled = provider
         .footprint(&resource.id, base, no_options())
@@ -292,6 +304,7 @@ fn answer_without_options(
         Ok(compiled) => provider.validate(&compiled.desired, base, desired).map(drop),
         Err(error) => Err(error),
     };
+
     match validated {
         Ok(()) => NoOptionsAnswer::Accepted,
         Err(DefinitionError::Invalid { first: diagnostic, .. }) => {

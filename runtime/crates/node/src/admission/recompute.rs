@@ -35,6 +35,7 @@ pub(super) fn check(
             && modules[name].module.is_builtin()
             && providers.all(|admitted| admitted.provider.is_builtin())
     };
+
     let check_one = |resource: &Resource| {
         deferred::check_gate(resource)?;
         if has_answered(resource) {
@@ -43,7 +44,9 @@ pub(super) fn check(
         check_state(resource, modules, cache)?;
         providers::check(resource, of_types)
     };
+
     map_on_large_stacks(&catalog.resources, check_one)?;
+
     orders::check_subscriptions(catalog)?;
     orders::check_reads(catalog, modules)?;
     // The compiler has derived and checked the edges of all modules with the same function.
@@ -56,6 +59,7 @@ fn check_state(
     cache: Option<&Cache>,
 ) -> Result<(), AdmissionError> {
     let module = &modules[&resource.id.type_name].module;
+
     if resource.state != CatalogState::Skipped
         && module.description().has_providers != resource.providers.is_some()
     {
@@ -64,11 +68,13 @@ fn check_state(
             what: "providers",
         });
     }
+
     let (desired, semantics) = match &resource.state {
         CatalogState::Compiled { desired, semantics } => (desired, semantics),
         CatalogState::Deferred { .. } => return deferred::check(resource, module),
         CatalogState::Skipped => return Ok(()),
     };
+
     // The key is all that is compared below. An entry says that the module has agreed with it.
     let key = || {
         let Resource { claims, effects, affected_paths, .. } = resource;
@@ -83,6 +89,7 @@ fn check_state(
         ))
     };
     let cache = if semantics.sensitive { None } else { cache.map(|cache| (cache, key())) };
+
     if cache.is_none_or(|(cache, key)| cache.get(&key).is_none()) {
         let validated = module.validate(&desired.json()).map_err(|source| {
             AdmissionError::Definition { resource: resource.id.clone(), source }
@@ -91,6 +98,7 @@ fn check_state(
             return Err(AdmissionError::CatalogMismatch { resource: resource.id.clone(), what });
         }
     }
+
     cache.inspect(|(cache, key)| cache.insert(*key, b""));
     Ok(())
 }
@@ -117,6 +125,7 @@ fn first_differing_part(
         may_end_login,
     } = &validated.semantics;
     let footprint = &validated.footprint;
+
     let same = [
         ("claims", footprint.claims == resource.claims),
         ("effects", footprint.effects == resource.effects),

@@ -44,6 +44,7 @@ pub(super) fn to_json_text(
             .collect();
         (name.to_string(), module_record(catalog.modules[name].component, granted, &secrets))
     };
+
     let of_provider = |(type_name, name, granted): (&TypeName, &ProviderName, &ComponentGrant)| {
         let module = module_name(type_name, name).ok()?;
         Some((
@@ -51,6 +52,7 @@ pub(super) fn to_json_text(
             module_record(catalog.providers[type_name][name].component, granted, &[]),
         ))
     };
+
     let providers = providers.iter().flat_map(|(type_name, known)| {
         known.iter().map(move |(name, granted)| (type_name, name, granted))
     });
@@ -65,6 +67,7 @@ fn module_record(
 ) -> Json {
     let Grant { builtin: _, signer: _, files, accounts, objects: granted_objects, facts, limits } =
         &granted.grant;
+
     // `mountable` and `foreign_writers` repeat the rules of other modules.
     let FileGrant {
         read,
@@ -79,6 +82,7 @@ fn module_record(
         foreign_writers: _,
     } = files;
     let GrantedLimits { memory, deadline } = limits;
+
     json!({
         "component": component,
         "by": granted.by,
@@ -112,6 +116,7 @@ fn object_grant_json(grant: &ObjectGrant) -> Json {
         is_without_policy: _,
         deny,
     } = grant;
+
     let names = |names: &[NamePattern]| {
         names.iter().map(|name| name.as_str().to_owned()).collect::<Vec<_>>()
     };
@@ -119,6 +124,7 @@ fn object_grant_json(grant: &ObjectGrant) -> Json {
     let lines = |patterns: &Vec<ArgumentsPattern>| {
         patterns.iter().map(ArgumentsPattern::texts).map(Json::from).collect::<Vec<_>>()
     };
+
     json!({
         "everything": everything.iter().map(|interface| interface.as_str()).collect::<Vec<_>>(),
         "rules": rules.iter().map(rule).collect::<Vec<_>>(),

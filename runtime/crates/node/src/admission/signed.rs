@@ -78,6 +78,7 @@ impl SignedModules {
             .0
             .iter()
             .filter(|(digest, metadata)| !policy.has_digest_rule(&metadata.name, **digest));
+
         if !request.waivers.allow_older {
             for (_, module) in by_signer {
                 if let Some(highest) = highest_versions(request)?
@@ -95,6 +96,7 @@ impl SignedModules {
                 }
             }
         }
+
         Ok(())
     }
 

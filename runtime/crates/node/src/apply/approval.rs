@@ -52,8 +52,10 @@ impl PlanApproval {
         let without_files = catalog.resources.iter().filter(|resource| {
             !resource.affected_paths.is_empty() && resource.affected_paths.iter().all(is_missing)
         });
+
         let changing =
             plan.report.resources.iter().enumerate().filter(|(_, planned)| planned.is_planned());
+
         let changed_files = plan.premises.iter().filter_map(|(id, premises)| {
             let (path, _) = premises
                 .files
@@ -61,6 +63,7 @@ impl PlanApproval {
                 .find(|(path, planned)| change_stamp(node, path) != *planned)?;
             Some((id.clone(), path.clone()))
         });
+
         Self {
             plan: Arc::clone(plan),
             positions: changing.map(|(position, planned)| (planned.id.clone(), position)).collect(),
@@ -81,6 +84,7 @@ impl PlanApproval {
         let Some(position) = self.positions.get(resolved.id()) else {
             return Some("the saved plan has no change of this resource".to_owned());
         };
+
         if let Some(reason) = difference(
             &self.plan.report.resources[*position],
             needed,
@@ -89,6 +93,7 @@ impl PlanApproval {
         ) {
             return Some(reason);
         }
+
         let premises = self.plan.premises.get(resolved.id())?;
         let mut inputs = resolved.inputs.iter().flat_map(|inputs| &inputs.digests);
         if let Some((name, _)) = inputs.find(|(name, digest)| {
@@ -96,9 +101,11 @@ impl PlanApproval {
         }) {
             return Some(format!("`{name}` has another value than in the saved plan"));
         }
+
         if premises.stable_id.is_some() && premises.stable_id.as_deref() != stable_id {
             return Some("the saved plan was made for another object with this name".to_owned());
         }
+
         self.changed_files
             .get(resolved.id())
             .map(|path| format!("`{path}` has changed since the plan was saved"))

@@ -64,6 +64,7 @@ fn revise(report: &mut ResourceReport, outlook: Outlook<'_>) -> bool {
         }
         _ => {}
     }
+
     false
 }
 
@@ -217,6 +218,7 @@ impl<'p> PlanSoFar<'p> {
     /// a resource that it requires, that claims an object which it uses, or that installs a package.
     fn may_provide(&self, index: usize) -> bool {
         let used = self.used_objects(index);
+
         let lacks_file = LazyCell::new(|| {
             let mut paths =
                 used.iter().filter(|name| name.starts_with(b"/") && !name.contains(&b'*'));
@@ -239,6 +241,7 @@ impl<'p> PlanSoFar<'p> {
         };
 
         let required = self.schedule.transitive_prerequisites(index);
+
         let is_provider = |other: usize| {
             let is_own = |claim: &Claim| {
                 claim.is_on_part_of_file()
@@ -250,6 +253,7 @@ impl<'p> PlanSoFar<'p> {
                     .iter()
                     .any(|claim| provides(claim) && !is_own(claim))
         };
+
         (0..self.reports.len()).filter(|other| self.would_change(*other)).any(is_provider)
     }
 }

@@ -29,6 +29,7 @@ pub(super) fn check_resource(
     if due.is_empty() || run.builds_image {
         return;
     }
+
     match (report.outcome, run.mode) {
         (Outcome::Unchanged | Outcome::WouldChange, RunMode::Noop) if !run.health_only => {
             report.health =
@@ -52,6 +53,7 @@ pub(super) fn check_resource(
 pub(crate) fn check_all(node: &Node, checks: &[Health]) -> Option<HealthReport> {
     let results: Vec<HealthReport> = checks.iter().map(|health| check(node, health)).collect();
     let mut worst = results.iter().max_by_key(|result| result.status)?.clone();
+
     if checks.len() > 1 {
         let named = |(health, result): (&Health, &HealthReport)| {
             format!(
@@ -68,6 +70,7 @@ pub(crate) fn check_all(node: &Node, checks: &[Health]) -> Option<HealthReport> 
             .collect();
         worst.message = (!messages.is_empty()).then(|| messages.join("; "));
     }
+
     Some(worst)
 }
 
@@ -93,6 +96,7 @@ fn run_once(node: &Node, health: &Health) -> (HealthStatus, Option<String>) {
         Ok(report) => {
             node.known_secrets().note_output(&report.stdout);
             node.known_secrets().note_output(&report.stderr);
+
             let (status, mut message) = parse_result(health.format, &report);
             message.iter_mut().for_each(|text| node.known_secrets().mask(text));
             (status, message.map(|message| escape_and_truncate(&message)))
@@ -121,6 +125,7 @@ fn parse_result(format: HealthFormat, report: &ProcessReport) -> (HealthStatus, 
                 ),
             ),
         };
+
     match format {
         HealthFormat::Exit => parse_exit_code(code, report),
         HealthFormat::Nagios => parse_nagios(code, &report.stdout),

@@ -69,6 +69,7 @@ pub(crate) async fn validate_postponed(
     let postponed = std::mem::take(
         &mut *run.postponed_validations.lock().unwrap_or_else(std::sync::PoisonError::into_inner),
     );
+
     for report in reports
         .iter_mut()
         .filter(|report| report.outcome == runtime_model::report::Outcome::Changed)
@@ -79,5 +80,6 @@ pub(crate) async fn validate_postponed(
             are_valid &= report.failure.is_none();
         }
     }
+
     are_valid
 }

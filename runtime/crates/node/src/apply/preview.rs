@@ -49,6 +49,7 @@ impl PlannedFiles {
         if !catalog.resources.iter().any(|resource| validates(&resource.effects)) {
             return Self::default();
         }
+
         let mut remaining_bytes = MAX_TOTAL_CONTENT_BYTES;
         let mut resources = BTreeMap::new();
         for (planned, resource) in plan.resources.iter().zip(&catalog.resources) {
@@ -62,6 +63,7 @@ impl PlannedFiles {
             };
             resources.insert(resource.id.clone(), known);
         }
+
         let is_maker = |resource: &&Resource| {
             resources
                 .get(&resource.id)
@@ -71,6 +73,7 @@ impl PlannedFiles {
         let makers: Vec<&Resource> = catalog.resources.iter().filter(is_maker).collect();
         let needs = needed_makers(catalog, &makers, &resources);
         let makers = Mutex::new(makers.iter().map(|maker| maker.id.clone()).collect());
+
         Self { objects: Mutex::new(resources), makers, needs }
     }
 
@@ -125,6 +128,7 @@ fn needed_makers(
     for edge in &catalog.edges {
         prerequisites.entry(&edge.dependent).or_default().push(&edge.prerequisite);
     }
+
     let ids: BTreeSet<_> = makers.iter().map(|maker| &maker.id).collect();
     let effects =
         makers.iter().flat_map(|maker| maker.effects.iter().map(|effect| (&maker.id, effect)));
@@ -132,6 +136,7 @@ fn needed_makers(
         .filter(|(_, effect)| writes_files(std::slice::from_ref(effect)))
         .map(|(id, effect)| (effect.key.0.as_slice(), id))
         .collect();
+
     let of_resource = |id: &ResourceId, objects: &[PlannedObject]| {
         let mut earlier = BTreeSet::new();
         let mut next = vec![id];
@@ -144,12 +149,14 @@ fn needed_makers(
                     .filter(|prerequisite| earlier.insert(**prerequisite)),
             );
         }
+
         let contents = objects.iter().filter_map(PlannedObject::content);
         let words = contents
             .flat_map(|content| content.bytes.split(|byte| b" \t\r\n\"'=;,".contains(byte)));
         let named = words.filter_map(|word| paths.get(word));
         earlier.intersection(&ids).chain(named).map(|id| (*id).clone()).collect()
     };
+
     let known = planned.iter().filter_map(|(id, objects)| Some((id, objects.as_ref()?)));
     known
         .filter(|(_, objects)| !objects.is_empty())
@@ -181,8 +188,10 @@ async fn planned_objects(
     if repeated_check(run, resolved, Instant::now()).is_some() {
         return Some(Vec::new());
     }
+
     let host = run.host(resolved, Instant::now());
     let mut attempt = Attempt::start(resolved.module(), host, resolved.limits()).await.ok()?;
+
     match attempt.check(&resolved.desired, &LifecycleContext::default()).await.ok()? {
         CheckResult::InSync(_) | CheckResult::Skipped(_) => Some(Vec::new()),
         CheckResult::CannotPlan(_) => None,

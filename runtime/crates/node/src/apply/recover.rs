@@ -71,10 +71,12 @@ pub async fn recover(
     journal: &JournalHandle,
 ) -> Result<SettledIntents, JournalError> {
     let mut recovery = SettledIntents::default();
+
     for intent in open {
         let began = Instant::now();
         let recovered = recover_one(intent, modules, node, journal).await?;
         *recovery.recovery_time.entry(intent.resource.clone()).or_default() += began.elapsed();
+
         match recovered {
             Ok(()) => recovery.recovered.push(intent.resource.clone()),
             Err(unresolved) if intent.status.is_lost() || unresolved.has_leftover => {
@@ -90,6 +92,7 @@ pub async fn recover(
             }
         }
     }
+
     journal.flush().await?;
     Ok(recovery)
 }
@@ -111,15 +114,18 @@ async fn recover_one(
             has_leftover: false,
         }));
     }
+
     if let IntentOperation::Perform(_) = intent.operation {
         // A shared action has no object to repair. The next check finds out if it is still needed.
         journal.resolve(journal.adopt(intent), IntentResolution::Recovered, None)?;
         return Ok(Ok(()));
     }
+
     let admitted = match usable_module(intent, modules.types) {
         Ok(admitted) => admitted,
         Err(unresolved) => return Ok(Err(unresolved)),
     };
+
     let token = journal.adopt(intent);
     match run_module_recovery(intent, (admitted, modules.providers), node, &token).await {
         Ok(()) => {
@@ -141,6 +147,7 @@ fn usable_module<'a>(
         admitted.module.digest() == intent.component
             || admitted.module.description().schema_version == intent.schema_version
     });
+
     found.ok_or_else(|| UnresolvedIntent {
         reason: format!(
             "no available module can recover the change that `{type_name}` {} started",
@@ -167,6 +174,7 @@ async fn run_module_recovery(
     let desired = &desired_state.desired;
     let validated = on_large_stack(|| admitted.module.validate(desired))
         .map_err(|error| without_hint(error.to_string()))?;
+
     let limits = permissions::limits_for(admitted, &validated.semantics, None);
     let mut permissions = permissions::for_effects(
         admitted,
@@ -174,6 +182,7 @@ async fn run_module_recovery(
         &validated.footprint.effects,
         &validated.semantics,
     );
+
     let provider = match &desired_state.provider {
         None => None,
         Some(recorded) => {
@@ -181,6 +190,7 @@ async fn run_module_recovery(
         }
     };
     permissions.provider = provider.as_ref().map(|provider| provider.name().to_string());
+
     let assets: Arc<dyn AssetSource> = Arc::new(NoAssets);
     let mut host = HostContext::new(
         Arc::clone(node),
@@ -192,9 +202,11 @@ async fn run_module_recovery(
         provider.attach(&mut host, node, &assets);
     }
     open_gate(&mut host, token);
+
     let mut attempt = Attempt::start(&admitted.module, host, limits)
         .await
         .map_err(|error| without_hint(error.to_string()))?;
+
     let staging_name = token.staging_name().to_string();
     let operation = InterruptedOperation {
         staging_name: staging_name.clone(),
@@ -204,6 +216,7 @@ async fn run_module_recovery(
         LifecycleContext { staging_name: Some(staging_name), ..LifecycleContext::default() };
     let desired = canonical_json(desired).map_err(without_hint)?;
     let ended = attempt.recover(&desired, &operation, &reason).await;
+
     let activity = denials::attempt_activity(&mut attempt);
     let module = intent.resource.type_name.as_str();
     let has_leftover = matches!(&ended, Err(AttemptError::Module(error)) if error.effect == EffectClass::PartialChange);
@@ -215,6 +228,7 @@ async fn run_module_recovery(
         Ok(()) => verdict::of_denial(module, ReportedPhase::Recover, &activity),
         Err(error) => verdict::of_error(module, ReportedPhase::Recover, error, &activity),
     };
+
     let hint = verdict.failure.hint.as_deref().map_or_else(|| DEFAULT_HINT.into(), line);
     Err(UnresolvedIntent { reason: line(&verdict.failure.message), hint: Some(hint), has_leftover })
 }
@@ -246,10 +260,12 @@ fn usable_provider(
         hint: Some(format!("pass a bundle with the component {} to `runtime recover`", recorded.component)),
         has_leftover: false,
     })?;
+
     let validated_options = on_large_stack(|| {
         admitted.provider.validate(&recorded.options, &validated.footprint, Some(desired))
     });
     let validated_options = validated_options.map_err(|error| without_hint(error.to_string()))?;
+
     let effects: Vec<_> = validated
         .footprint
         .effects

@@ -96,6 +96,7 @@ pub fn hold_back_deletions(
     let dry_run = Arc::new(dry_run);
     let options = WalkOptions { fail_fast: false, ..options };
     let reports = walk(&dry_run, catalog, copy, options, &NoObserver, runtime)?;
+
     if !reports.iter().any(is_refusal) {
         return Ok(());
     }

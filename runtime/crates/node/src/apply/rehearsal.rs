@@ -35,6 +35,7 @@ pub(super) fn excuse_failure(resolved: &ResolvedResource, report: &mut ResourceR
         return;
     };
     let resource = resolved.resource();
+
     let is_unstartable = |effect: &Effect| {
         is_service(&effect.domain) && settings.unstartable_units.contains(&effect.key.display())
     };
@@ -51,11 +52,13 @@ pub(super) fn excuse_failure(resolved: &ResolvedResource, report: &mut ResourceR
     } else {
         return;
     };
+
     // The failure may have another cause, so the operator still sees it.
     let failure =
         report.failure.take().into_iter().flat_map(|failure| [Some(failure.message), failure.hint]);
     let texts: Vec<_> = failure.flatten().chain(report.reason.take()).collect();
     report.log.extend(texts.into_iter().map(|text| format!("in the copy: {text}")));
+
     report.health = None;
     Ending::NotRehearsed(reason.to_owned()).write_to(report);
 }

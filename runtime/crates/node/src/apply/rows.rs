@@ -71,6 +71,7 @@ impl<'c> RowJoin<'c> {
         let positions: HashMap<_, _> =
             catalog.resources.iter().map(|resource| &resource.id).zip(0..).collect();
         let mut rows: Vec<_> = catalog.resources.iter().map(|_| Row::default()).collect();
+
         for edge in &catalog.edges {
             let first = positions[&edge.prerequisite];
             let then = positions[&edge.dependent];
@@ -82,6 +83,7 @@ impl<'c> RowJoin<'c> {
                     .extend(crate::units::refreshed_unit(subscriber).map(Key::to_string));
             }
         }
+
         // A foreign module may put its resource before any other. If its failure blocked those, it could stop a revocation.
         let is_imposed = |edge: &&Edge| {
             edge.reason.is_derived()

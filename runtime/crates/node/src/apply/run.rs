@@ -118,15 +118,18 @@ impl WalkState {
         if !secrets.is_empty() {
             report.edit_texts(&mut |text| secrets.mask(text));
         }
+
         if self.mode == RunMode::Apply {
             self.preview.forget(&report.id);
         } else if report.outcome != Outcome::WouldChange {
             self.preview.forget_maker(&report.id);
         }
+
         let module = self.modules.get(&report.id.type_name);
         if module.is_some_and(|module| module.description().outputs.is_empty()) {
             return report;
         }
+
         let outputs = outputs.map(|outputs| match module {
             Some(module) => self.without_printed_secrets(module, outputs),
             None => outputs,
@@ -143,6 +146,7 @@ impl WalkState {
             }
             _ => return report,
         };
+
         self.outputs.note(report.id.clone(), available);
         report
     }
@@ -161,6 +165,7 @@ impl WalkState {
         };
         let is_sensitive =
             |name: &str| module.description().output(name).is_some_and(|output| output.sensitive);
+
         // The programs of a foreign module cannot read a secret, and a missing output would confirm its guess.
         if module.is_builtin()
             && let Some(members) = outputs.as_object_mut()

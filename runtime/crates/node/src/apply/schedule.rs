@@ -115,6 +115,7 @@ impl Schedule {
     fn fail_dependents(&mut self, index: usize, outcome: Outcome) -> Vec<UnmetResource> {
         let mut unmet = Vec::new();
         let mut causes = vec![(index, outcome)];
+
         while let Some((cause, outcome)) = causes.pop() {
             for dependent in self.dependents[cause].clone() {
                 if self.optional_prerequisites[dependent].contains(&cause) {
@@ -129,6 +130,7 @@ impl Schedule {
                 causes.push((dependent, Outcome::Unmet));
             }
         }
+
         unmet.sort_by_key(|unmet| unmet.index);
         unmet
     }

@@ -58,6 +58,7 @@ pub fn walk(
     let count = plan.resources.len();
     register_providers(run, catalog, &plan);
     let editors = editors_by_file(catalog, &plan);
+
     let is_exclusive = |index: &usize| {
         let resource = &catalog.resources[*index];
         let is_marked = |effect: &Effect| {
@@ -70,6 +71,7 @@ pub fn walk(
     };
     let exclusive = (0..count).filter(is_exclusive).collect();
     let foreign = (0..count).filter(|index| is_foreign(&plan.resources[*index])).collect();
+
     let walk = Walk {
         run,
         schedule: Schedule::new(&run.rows),
@@ -92,6 +94,7 @@ pub fn walk(
         catalog,
     };
     let shared = SharedWalk { walk: Mutex::new(walk), resource_ended: Condvar::new() };
+
     let places = options.parallelism.max(1);
     // A resource that waits for a package transaction lends its permit, but still blocks its thread.
     let waiters = if run.mode == RunMode::Apply { run.node.package_waiters() } else { 0 };
@@ -103,6 +106,7 @@ pub fn walk(
                 .expect("the system can start a thread");
         }
     });
+
     shared.walk.into_inner().unwrap_or_else(PoisonError::into_inner).into_reports()
 }
 
@@ -189,6 +193,7 @@ impl Drop for ActiveJob<'_, '_> {
         for file in edited_objects(catalog, self.job.index) {
             walk.objects_being_edited.remove(file);
         }
+
         match self.ended.take() {
             Some(Ok(ended))
                 if (ended.has_obstacle || walk.is_unknown(&ended)) && !walk.fail_fast =>
@@ -200,6 +205,7 @@ impl Drop for ActiveJob<'_, '_> {
             Some(ended) => walk.finish(self.job.index, ended),
             None => walk.stop(),
         }
+
         // This worker may lose its permit, or have panicked, so another one looks too.
         if walk.idle_count > 0 {
             self.shared.resource_ended.notify_one();
@@ -344,6 +350,7 @@ impl Walk<'_> {
         if self.run.node.interrupt().is_requested() {
             self.stop();
         }
+
         while !self.stopping && !self.runs_exclusive {
             let catalog = self.catalog;
             let edited = &self.objects_being_edited;
@@ -353,6 +360,7 @@ impl Walk<'_> {
                     && !(runs_command && runs_alone(&catalog.resources[index]))
                     && (self.active_count == 0 || !self.exclusive.contains(&index))
             };
+
             let Some(index) = self.schedule.next(is_free) else {
                 let job = self.next_postponed();
                 // The end of a postponed resource can let others start.
@@ -361,6 +369,7 @@ impl Walk<'_> {
                 }
                 return job;
             };
+
             let planned = self.planned[index].take().expect("each resource starts once");
             let input = match planned {
                 NodeResource::Ended(mut report) => {
@@ -376,6 +385,7 @@ impl Walk<'_> {
                 NodeResource::Resolved(resolved) => JobInput::Resolved(resolved.into()),
                 NodeResource::Deferred(deferred) => JobInput::Deferred(deferred.into()),
             };
+
             self.observer.started(&self.catalog.resources[index].id);
             self.active_count += 1;
             self.runs_exclusive = self.exclusive.contains(&index);
@@ -396,6 +406,7 @@ impl Walk<'_> {
         let mut earlier = BTreeMap::new();
         let has_converged = self.run.mode == RunMode::Apply
             && matches!(outcome, Outcome::Changed | Outcome::Unchanged);
+
         if has_converged {
             for file in files_with_parts(&self.catalog.resources[job.index]).into_iter() {
                 let Some(editors) = self.editors.get_mut(file) else { continue };
@@ -406,6 +417,7 @@ impl Walk<'_> {
                 if let JobInput::Resolved(resolved) = &job.input {
                     editors.converged.push(Arc::clone(resolved));
                 }
+
                 // Once for each file, since a check after every editor would take quadratic time.
                 if editors.pending_count == 0 {
                     earlier.extend(
@@ -417,6 +429,7 @@ impl Walk<'_> {
                 }
             }
         }
+
         earlier.into_values().collect()
     }
 
@@ -472,11 +485,13 @@ impl Walk<'_> {
                 && !self.reports.iter().flatten().any(|report| {
                     matches!(report.outcome, Outcome::NotRehearsed | Outcome::LeftOut)
                 });
+
         for (resource, report) in self.catalog.resources.iter().zip(&mut self.reports) {
             let Some(report) = report.as_mut() else { continue };
             if !has_final_check(resource) {
                 continue;
             }
+
             if is_complete {
                 super::health::check_resource(
                     self.run,
@@ -511,12 +526,14 @@ impl Walk<'_> {
                 let report = self.run.note_outputs(index, ended);
                 let outcome = report.outcome;
                 self.changed_count += usize::from(outcome == Outcome::Changed);
+
                 if matches!(outcome, Outcome::Changed | Outcome::WouldChange) {
                     self.run.subscriptions.note_change(&report.id);
                 }
                 if self.fail_fast && matches!(outcome, Outcome::Failed | Outcome::Refused) {
                     self.stop();
                 }
+
                 self.store_report(index, report);
                 for unmet in self.schedule.end(index, outcome) {
                     self.report_unmet(&unmet, index, outcome);

@@ -46,6 +46,7 @@ impl Convergence<'_> {
                 .hint("add a name of this node to `audience` in the `manifest` block")
                 .into());
         }
+
         let os = |name| {
             context.node.facts().get(["os", name]).and_then(|fact| Some(fact.as_str()?.to_owned()))
         };
@@ -61,6 +62,7 @@ impl Convergence<'_> {
         {
             refusing.entry(listed).or_default().push(part.clone());
         }
+
         if !refusing.is_empty() {
             let reasons = refusing.iter().map(|(listed, parts)| {
                 format!("{} can run only on {}", quoted_list(parts), quoted_list(listed))
@@ -70,6 +72,7 @@ impl Convergence<'_> {
                 .hint(format!("to try anyway, write `untested_systems = [\"{system}\"]` into your `manifest` block, and read the plan"))
                 .into());
         }
+
         let newest = view.newest_receipt(&catalog.owner)?.map_or(0, |receipt| receipt.serial);
         if catalog.serial < newest && !self.request.waivers.allow_older {
             return Err(NodeError::needs_option(
@@ -81,6 +84,7 @@ impl Convergence<'_> {
                 "to go back to the older release,",
             ));
         }
+
         self.admitted.signed.check_versions(self.request, &context.policy)
     }
 
@@ -148,6 +152,7 @@ impl Convergence<'_> {
             let completed = completed_undo.as_ref();
             self.notes.extend(undo::check_hold(request, &self.admitted, &self.release, completed)?);
         }
+
         self.notes.extend(completed_undo);
         Ok(())
     }

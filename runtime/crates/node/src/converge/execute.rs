@@ -78,6 +78,7 @@ impl Convergence<'_> {
                 view.recorded(self.owner(), &resource.id)?.and_then(|record| record.removal.access);
             keys.extend(access.into_iter().flat_map(|access| access.entries));
         }
+
         // A part that leaves a resource has the record of the whole, with the keys that stay.
         let declared =
             self.admitted.catalog.resources.iter().filter(|resource| !resource.is_removal);
@@ -119,8 +120,10 @@ impl Convergence<'_> {
         let catalog = &self.admitted.catalog;
         let runtime = context.runtime.handle();
         leave_out(&request.walk.selection.left_out(catalog), catalog, &mut resolved);
+
         context.node.set_firewall_declarations(firewall_declarations(&resolved));
         context.node.worker_permits().add(request.walk.parallelism.max(1));
+
         let options = WalkOptions {
             parallelism: request.walk.parallelism,
             fail_fast: request.walk.fail_fast,
@@ -194,10 +197,12 @@ impl Convergence<'_> {
             run.node.read_all_files();
         }
         run.preview = PlannedFiles::new(&run, catalog, &resolved, runtime);
+
         let mut left_over = self.stuck.clone();
         self.observer.run_started(resolved.resources.len() + left_over.len());
         let run = Arc::new(run);
         let mut resources = walk(&run, catalog, resolved, options, self.observer, runtime)?;
+
         let are_valid = runtime.block_on(crate::apply::validate_postponed(&run, &mut resources));
         self.has_invalid_file.store(!are_valid, Ordering::Relaxed);
         if request.mode == RunMode::Apply
@@ -205,6 +210,7 @@ impl Convergence<'_> {
         {
             CacheFile::Traces.write(&request.location(), self.owner(), &file);
         }
+
         // A declared resource may have ended the login or the membership. The next run then lets the object go.
         left_over.retain(|report| {
             let departure = self.stuck_departures.get(&report.id);
@@ -213,6 +219,7 @@ impl Convergence<'_> {
         left_over.extend(GatedAccess::unmanaged(&self.gated_access, &resources));
         left_over.iter().for_each(|report| self.observer.resource_finished(report));
         resources.extend(left_over);
+
         let premises = run
             .premises
             .as_ref()

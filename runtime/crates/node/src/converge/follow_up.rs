@@ -56,6 +56,7 @@ impl Convergence<'_> {
                 report.notes.push(Note { kind: Some(NoteKind::Undone), ..note });
                 return Ok(true);
             };
+
             let redo = undo::UndoRequest {
                 run: undo.run.map(|run| run.to_string()),
                 packages: true,
@@ -71,6 +72,7 @@ impl Convergence<'_> {
         } else {
             return Ok(false);
         };
+
         if self.has_changes {
             let message = format!("the run is not rolled back, because {reason}");
             report.notes.push(Note {

@@ -136,6 +136,7 @@ impl Work for Convergence<'_> {
         if let Some((store, id)) = session.state.store().zip(id) {
             self.start_undo_log(store, context, id)?;
         }
+
         let view = session.state.view();
         let key = self.fingerprint_key(context, id)?;
 
@@ -157,6 +158,7 @@ impl Work for Convergence<'_> {
         let fingerprints =
             SecretFingerprints { key, secrets: Arc::clone(resolved.assets.secrets()) };
         let claims = RunClaims::of(&self.admitted, &resolved, &fingerprints, &context.node, stored);
+
         let claims_of_others = self.protect_other_manifests(view, &context.node, &claims)?;
         self.note_undeclared(view, &claims, &settled, &mut kept)?;
         let joined = self.join_records(view, recorded, &mut kept, settled)?;
@@ -196,6 +198,7 @@ impl Work for Convergence<'_> {
         self.note_remaining_keys(&context.node, id, &resources, dropped_keys)?;
 
         let report = self.report(context, Some(id.clone()), resources);
+
         self.has_changes = undo::end_log(&mut store, context, request, &report)?;
         // After `end_log`, because a module must stay as long as an undo can bring its records back.
         stored_modules::prune(store.view(), &request.state_dir)?;

@@ -111,6 +111,7 @@ impl Convergence<'_> {
     ) -> Result<(), NodeError> {
         let request = self.request;
         let mut of_others = None;
+
         if request.waivers.allow_removals {
             kept.last_way_in = None;
             kept.too_many = None;
@@ -200,12 +201,14 @@ impl Convergence<'_> {
     ) -> Result<JoinedRecords, NodeError> {
         let catalog = &*self.admitted.catalog;
         let owner = self.owner();
+
         let renamed = removals::renamed_records(view, &self.admitted, kept, &recorded)?;
         removals::record_old_objects(&mut recorded, &kept.old);
         for (from, _) in &renamed {
             recorded.get_mut(from).into_iter().for_each(|record| record.note_rename(from));
         }
         removals::rename(&mut recorded, &renamed);
+
         let mut interrupted = view.interrupted_creations(owner)?;
         removals::rename(&mut interrupted, &renamed);
 
@@ -221,6 +224,7 @@ impl Convergence<'_> {
         join.add(kept.untouched.iter().map(|id| (id.clone(), ())), |row, ()| {
             row.is_untouched = true
         });
+
         if self.request.mode == RunMode::Noop {
             join.add(removals::history::failed_deletions(view, catalog)?, |row, why| {
                 row.failed_deletion = Some(why)
@@ -229,6 +233,7 @@ impl Convergence<'_> {
                 view.open_intents(Some(owner))?.into_iter().map(|intent| (intent.resource, ()));
             join.add(failed, |row, ()| row.follows_failure = true);
         }
+
         let mut created_parts = BTreeSet::new();
         let mut gone = Vec::new();
         for (id, record) in recorded {
@@ -240,6 +245,7 @@ impl Convergence<'_> {
                 gone.push(id);
                 continue;
             }
+
             if let Some(row) = record.removal.successor.as_ref().and_then(|new| join.row(new)) {
                 row.paths_of_old_objects.extend(record.removal.created_paths.iter().cloned());
             }
@@ -247,6 +253,7 @@ impl Convergence<'_> {
                 row.record = Some(record);
             }
         }
+
         let mut obligations = view.open_obligations(owner)?;
         for OpenObligation { subscriber, .. } in &mut obligations {
             if join.row(subscriber).is_none()
@@ -255,6 +262,7 @@ impl Convergence<'_> {
                 *subscriber = to.clone();
             }
         }
+
         Ok(JoinedRecords { rows: join.rows, created_parts, obligations, renamed, gone })
     }
 
@@ -283,6 +291,7 @@ impl Convergence<'_> {
         if let Some(file) = compiled.or(self.admitted.cache_file.take()) {
             CacheFile::Compiled.write(&request.location(), self.owner(), &file);
         }
+
         let skipped = claims.retained.into_iter().chain(kept.retained).collect();
         // This fails after a conflict, so it comes before any record is moved or forgotten.
         store.admit(&Admission {
@@ -292,14 +301,18 @@ impl Convergence<'_> {
             skipped,
             old: kept.old,
         })?;
+
         context.persist_marks(&request.state_dir)?;
         sensitive_values::store(request, &context.node)?;
+
         store.move_records(run, self.owner(), &joined.renamed)?;
         store.hand_over(&kept.shared)?;
         undeclared::forget(store, &self.admitted, &joined.gone)?;
+
         // A module is on disk before its first intent, so that a later run can recover without the bundle.
         context.foreign_modules.add(&self.admitted)?;
         stored_modules::store(&self.admitted, request)?;
+
         if let ConfirmMode::Within(time) = request.rollback.confirm {
             self.confirmation.request(time)?;
         }

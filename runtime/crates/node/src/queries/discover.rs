@@ -32,20 +32,24 @@ const TIMEOUT: Duration = Duration::from_secs(240);
 pub fn discover(node: &NodeRequest, request: &Request) -> Result<Discovery, NodeError> {
     let snapshot = StateSnapshot::open(&node.location(), &node.scratch)?;
     node.require_policy(snapshot.view())?;
+
     let mut claims = BTreeMap::<_, Vec<_>>::new();
     for holding in snapshot.view().holdings(None, None)? {
         let claim = &holding.held.claim;
         claims.entry((claim.domain.clone(), claim.key.0.clone())).or_default().push(holding);
     }
+
     let search =
         Search { context: RunContext::open(node)?, view: snapshot.view(), request, claims };
     let mut found = search.select()?;
     if request.exports {
         search.add_related(&mut found)?;
     }
+
     found.items.sort_by(|left, right| (left.category, &left.id).cmp(&(right.category, &right.id)));
     found.items.iter_mut().for_each(|finding| search.finish(finding));
     found.gaps = found.gaps.into_iter().collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>();
+
     let host = search.context.node.facts().get(["hostname"]);
     Ok(Discovery { host: host.iter().filter_map(|name| name.as_str()).collect(), findings: found })
 }
@@ -69,6 +73,7 @@ impl Search<'_> {
     fn select(&self) -> Result<Listing<Finding>, NodeError> {
         let mut found = Listing::<Finding>::default();
         let objects = &self.request.objects;
+
         let types = if self.request.lists { &LISTING_TYPES[..] } else { &[] };
         for (type_name, _) in types {
             let listed = self.ask(type_name, None)?;
@@ -84,6 +89,7 @@ impl Search<'_> {
                     .filter_map(|finding| self.unexplained(finding)),
             );
         }
+
         for object in objects.iter().filter(|object| !object.ends_with(':')) {
             let is_listed = found.items.iter().any(|finding| is_within(&finding.id, object));
             let named = self.ask_for(object)?;
@@ -93,9 +99,11 @@ impl Search<'_> {
                     named.gaps.first().map_or(missing, |gap| format!("cannot look at {gap}"));
                 return Err(ErrorKind::Usage.error(message).into());
             }
+
             found.items.retain(|listed| named.items.iter().all(|named| named.id != listed.id));
             found.items.extend(named.items);
         }
+
         // A port is there for IPv4 and for IPv6, and a key can be in a file twice, with other options.
         found.items.sort_by(|left, right| left.id.cmp(&right.id));
         found.items.dedup_by(|later, first| {
@@ -104,6 +112,7 @@ impl Search<'_> {
             }
             later.id == first.id
         });
+
         Ok(found)
     }
 
@@ -114,6 +123,7 @@ impl Search<'_> {
         while let Some(finding) = found.items.get_mut(next) {
             next += 1;
             let Some(resource) = &mut finding.resource else { continue };
+
             let mut related = Vec::new();
             for id in resource.needs.iter().chain(&resource.service) {
                 if !real_ids.contains_key(id) {
@@ -128,6 +138,7 @@ impl Search<'_> {
                 }
             }
             resource.service = resource.service.take().and_then(|id| real_ids[&id].clone());
+
             related.retain(|object| {
                 found.items.iter().all(|known| {
                     known.id != object.id || (known.resource.is_none() && object.resource.is_some())
@@ -135,6 +146,7 @@ impl Search<'_> {
             });
             found.items.extend(related);
         }
+
         Ok(())
     }
 
@@ -179,6 +191,7 @@ impl Search<'_> {
         if self.holdings(&claim.domain, &claim.key).iter().any(explains) {
             return None;
         }
+
         // A second manifest could not claim the object.
         let (domain, key) =
             finding.whole.clone().unwrap_or((claim.domain.clone(), claim.key.clone()));
@@ -190,6 +203,7 @@ impl Search<'_> {
         else {
             return Some(finding);
         };
+
         finding.summary += &format!(" (partly managed by `{}`)", held.resource);
         Some(finding.not_exported(&format!(
             "the manifest `{owner}` manages a part of it, so add the rest there"
@@ -240,12 +254,14 @@ impl Search<'_> {
             let stamp = self.context.node.file_stamp(file.path.as_bytes()).unwrap_or_default();
             file.is_public &=
                 stamp.ends_with(&format!(" {}.{:09}", file.changed.0, file.changed.1));
+
             let content = match &read {
                 Ok(bytes) => bytes
                     .as_ref()
                     .and_then(|bytes| secrets::content(&file, bytes, self.request.reveal)),
                 Err(_) => Some(secrets::whole(None)),
             };
+
             // A digest would let each reader of the project test guesses at a secret.
             match read {
                 Ok(Some(bytes)) if content.as_ref().is_some_and(secrets::is_plain) => {
@@ -253,6 +269,7 @@ impl Search<'_> {
                 }
                 _ => hash.update(format!("{:?}", file.changed)),
             }
+
             match &mut finding.resource {
                 Some(resource) if content.is_some() => resource.content = content,
                 Some(_) => *finding = std::mem::take(finding).not_exported(
@@ -261,6 +278,7 @@ impl Search<'_> {
                 None => {}
             }
         }
+
         finding.version = hex::encode(&hash.finalize()[..8]);
         if !self.request.exports {
             finding.resource = None;

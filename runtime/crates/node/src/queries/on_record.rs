@@ -124,6 +124,7 @@ pub fn show(
     let snapshot = request.snapshot()?;
     let view = snapshot.view();
     let Some(record) = find(view, prefix)? else { return Ok(None) };
+
     let report = view
         .report(&record.run)?
         .map(|text| stored_report::decode(&record.run, &text))
@@ -135,6 +136,7 @@ pub fn show(
     let open = view.open_intents(None)?.into_iter().filter_map(of_run).collect();
     let mut rollbacks = rollbacks::list(&request.state_dir);
     rollbacks.retain(|rollback| rollback.concerns(&record.run));
+
     Ok(Some(RunOnRecord { record, report, entries, open, rollbacks }))
 }
 
@@ -180,11 +182,13 @@ pub fn disown(request: &DisownRequest) -> Result<DisownSummary, NodeError> {
             at: now_unix_ms(),
         })
     };
+
     if *noop {
         let snapshot = state.snapshot()?;
         let disowned = snapshot.view().disownable(&build_disown(snapshot.view())?)?;
         return summary(snapshot.view(), request, None, disowned);
     }
+
     let Some(mut store) = Store::open_existing(&state.location())? else {
         return Err(NodeError::UnknownOwner { owner: owner.clone(), known: Vec::new() });
     };
@@ -205,10 +209,12 @@ fn summary(
     if !disowned.is_empty() {
         return Ok(DisownSummary { run, disowned, held_by: Vec::new() });
     }
+
     let known = view.owners()?;
     if !known.contains(&request.owner) {
         return Err(NodeError::UnknownOwner { owner: request.owner.clone(), known });
     }
+
     let Some(object) = &request.object else {
         return Ok(DisownSummary { run, disowned, held_by: Vec::new() });
     };
@@ -237,10 +243,12 @@ fn unknown_object(
         .iter()
         .map(|holding| format!("`{}` of `{}`", holding.held.resource, holding.owner))
         .collect();
+
     let mut message = format!("`{owner}` has no claim on the {} `{key}`", escape(domain));
     if !holders.is_empty() {
         message += &format!(", which is claimed by {}", holders.join(", "));
     }
+
     let mut names: Vec<_> =
         holds.iter().map(|claim| format!("{}:{}", escape(&claim.domain), claim.key)).collect();
     names.dedup();
@@ -249,6 +257,7 @@ fn unknown_object(
         ':',
         names.iter().map(String::as_str),
     );
+
     ErrorKind::Usage
         .error(message)
         .hint(hint.as_deref().unwrap_or("the owner has no claims on this node"))

@@ -30,10 +30,12 @@ impl<'c> PolicyNeeds<'c> {
             let resources = ids.filter(|id| id.type_name == *type_name).collect();
             ModuleNeeds { digest, required, resources, capabilities: Vec::new(), signer: None }
         };
+
         let types = required_access::by_type(catalog).into_iter().map(|(name, required)| {
             (name.clone(), needs(name, catalog.modules[name].component, required))
         });
         let mut modules: BTreeMap<TypeName, ModuleNeeds<'c>> = types.collect();
+
         let providers = catalog.providers.iter().flat_map(|(type_name, providers)| {
             providers.iter().map(move |(name, provider)| (type_name, name, provider))
         });
@@ -49,6 +51,7 @@ impl<'c> PolicyNeeds<'c> {
             ))
         });
         modules.extend(providers.collect::<Vec<_>>());
+
         Self { builtins, catalog, modules, compiled: BTreeMap::new(), unknown: Vec::new() }
     }
 
@@ -86,6 +89,7 @@ impl<'c> PolicyNeeds<'c> {
                 }
             }
         }
+
         if !resolved.secrets.is_empty() {
             self.compiled.insert(resolved.id().clone(), resolved.desired.json());
         }

@@ -25,6 +25,7 @@ pub fn status(request: &NodeRequest) -> Result<NodeStatus, NodeError> {
     let context = RunContext::open(request)?;
     let state = StateSnapshot::open(&request.location(), &request.scratch)?;
     let view = state.view();
+
     let mut runs = Vec::new();
     request.require_policy(view)?;
     for owner in view.owners()? {
@@ -37,9 +38,11 @@ pub fn status(request: &NodeRequest) -> Result<NodeStatus, NodeError> {
                 && run.ending != Some(RunEnding::Refused)
         }));
     }
+
     let stored = known_health::stored(request, view)?;
     // A slow check must not keep an apply out.
     drop(state);
+
     let mut results = Vec::new();
     for (_, resource, checks) in stored {
         for check in checks {
@@ -65,5 +68,6 @@ pub fn status(request: &NodeRequest) -> Result<NodeStatus, NodeError> {
         !rollback.is_superseded
             && runs.iter().any(|run| run.owner.as_ref() == Some(&rollback.owner))
     });
+
     Ok(NodeStatus { runs, checks: results, rollbacks })
 }

@@ -23,6 +23,7 @@ pub fn suggest_policy(request: &NodeRequest) -> Result<String, NodeError> {
     let bundle = request.open_bundle()?;
     let catalog = bundle.catalog()?;
     let mut needs = PolicyNeeds::of(&catalog, request.builtins);
+
     // A type with objects of its own names its programs in its description.
     let needs_module = |resource: &runtime_model::catalog::Resource| {
         matches!(resource.state, CatalogState::Deferred { .. })
@@ -32,6 +33,7 @@ pub fn suggest_policy(request: &NodeRequest) -> Result<String, NodeError> {
     if !is_signed && !catalog.resources.iter().any(needs_module) {
         return Ok(needs.policy());
     }
+
     // Programs of deferred resources are known only after these are compiled here. Sensitive values
     // make no difference.
     let context = RunContext::with_policy(
@@ -42,6 +44,7 @@ pub fn suggest_policy(request: &NodeRequest) -> Result<String, NodeError> {
     for module in admitted.modules.values().map(|module| &module.module) {
         needs.add_description(module.description(), admitted.signed.signer(module.digest()));
     }
+
     let unread = SecretValue::of(&json!("unread"));
     let secrets = catalog.node_secrets.iter().map(|name| (name.clone(), unread.clone())).collect();
     let secrets = RunSecrets::new(&admitted, secrets, Arc::clone(context.node.known_secrets()));
@@ -52,6 +55,7 @@ pub fn suggest_policy(request: &NodeRequest) -> Result<String, NodeError> {
         request.walk.parallelism,
         context.runtime.handle(),
     );
+
     for resource in &resolved.resources {
         match resource {
             NodeResource::Resolved(resolved) => needs.add_resolved(resolved),
@@ -59,5 +63,6 @@ pub fn suggest_policy(request: &NodeRequest) -> Result<String, NodeError> {
             NodeResource::Ended(_) => {}
         }
     }
+
     Ok(needs.policy())
 }

@@ -82,21 +82,25 @@ fn managed_object(
         .recorded(&managed.owner, &managed.resource)?
         .map(|recorded| recorded.removal.former_addresses)
         .unwrap_or_default();
+
     for run in view.runs(Some(&managed.owner), MAX_STORED_RUNS)? {
         let Some(text) = view.report(&run.run)? else { continue };
         // Reports of other versions are left out.
         let Ok(mut report) = stored_report::decode(&run.run, &text) else { continue };
+
         let is_renamed = report.resources.iter().all(|found| found.id != managed.resource);
         report.resources.retain(|found| {
             if is_renamed { former.contains(&found.id) } else { found.id == managed.resource }
         });
         report.notes.clear();
         let Some(found) = report.resources.first() else { continue };
+
         managed.source = managed.source.or_else(|| found.source.clone());
         if found.outcome == Outcome::Changed {
             managed.changed = Some(report);
             break;
         }
     }
+
     Ok(managed)
 }

@@ -75,6 +75,7 @@ pub(super) fn keep_way_in(
     else {
         return Ok(());
     };
+
     let mut keys = node.ssh_keys(&login);
     // sshd may read the keys from another place than the home.
     for object in deleted {
@@ -89,8 +90,10 @@ pub(super) fn keep_way_in(
             keys.extend(files.flat_map(|file| node.access_lines(&file.key.0)));
         }
     }
+
     let included = Retirement::new(node, &login, &[]).entries(b"/etc/sudoers.d");
     let rules = if id == 0 { Vec::new() } else { node.sudo_rules(&login, &included) };
+
     for (kind, way, lines) in
         [(AccessKind::Login, "SSH key", keys), (AccessKind::Privilege, "rule of sudo", rules)]
     {
@@ -103,6 +106,7 @@ pub(super) fn keep_way_in(
                     new.kind == kind && new.account.as_ref().is_none_or(|account| *account == login)
                 })
         };
+
         let revokers: Option<Vec<_>> = lines.iter().map(|line| revoker(deleted, line)).collect();
         if let Some(&resource) = revokers.unwrap_or_default().first()
             && !admitted.catalog.resources.iter().any(gives_new_way)
@@ -116,6 +120,7 @@ pub(super) fn keep_way_in(
             ));
         }
     }
+
     Ok(())
 }
 
@@ -146,6 +151,7 @@ impl GatedAccess {
                 .map(|resource| (&resource.id, with_real_paths(node, resource.all_claims())))
                 .collect::<Vec<_>>()
         });
+
         let of_resource = |(id, is_always_skipped): (&ResourceId, bool)| {
             let record = recorded.get(id)?;
             let claims = own.get(id)?;
@@ -157,6 +163,7 @@ impl GatedAccess {
             if !record.removal.deletes || !(record.removal.access.is_some() || is_open_account) {
                 return None;
             }
+
             let is_same = |other: &Claim| other.overlaps(claim) && !other.can_coexist_with(claim);
             let heirs = declared.iter().filter(|(_, claims)| claims.iter().any(is_same));
             let address = old_object_address(id, claim).unwrap_or_else(|| id.clone());
@@ -175,6 +182,7 @@ impl GatedAccess {
                 .into_report(address),
             })
         };
+
         let gated = resources.iter().filter_map(|resource| {
             let is_always_skipped = resource.state == CatalogState::Skipped;
             (is_always_skipped || resource.control.is_some())

@@ -55,6 +55,7 @@ pub(super) fn may_be_wanted(
 ) -> bool {
     let Some(last) = &recorded[id].removal.command_effect else { return false };
     let undo_paths = last.undo_paths.as_deref().unwrap_or_default();
+
     let may_inherit = |resource: &Resource| {
         let is_new = !recorded.contains_key(&resource.id);
         let Some(effect) = effect_of(resource) else { return is_new };
@@ -66,6 +67,7 @@ pub(super) fn may_be_wanted(
                 .iter()
                 .any(|path| undo_paths.iter().any(|undone| undone.as_bytes() == path.0))
     };
+
     let undone = undo_paths.iter().flat_map(|path| [path.clone(), format!("{path}/**")]);
     let mut undone = undone.map(|key| Claim {
         domain: PATH.into(),

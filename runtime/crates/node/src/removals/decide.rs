@@ -81,6 +81,7 @@ pub(crate) fn decide(departure: &Departure) -> Fate {
     let Departure { is_created, gives_access, account, heir, is_permanent, .. } = departure;
     let should_go = *is_created || *gives_access;
     let leave = |why: String| Fate::LeaveInPlace(Some(why));
+
     match (heir, account) {
         (Some(Heir::Parts), _) if *gives_access => stuck(
             "other resources declare only parts of the file, and the rest may still give access",

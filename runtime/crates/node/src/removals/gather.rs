@@ -80,6 +80,7 @@ impl<'r> Survey<'r> {
             resources.iter().flat_map(|resource| content_claims(admitted, resource)),
         );
         let renamed = heirs(admitted, own, |id| recorded.contains_key(id));
+
         Self {
             admitted,
             node,
@@ -106,10 +107,12 @@ impl<'r> Survey<'r> {
         let properties = description
             .map(|description| Properties::of_desired(&object.recorded.inputs.json(), description))
             .unwrap_or_default();
+
         let user = object.account().and_then(|name| self.node.user(&name).ok()?);
         // An account with another id is somebody else's.
         let is_other_account =
             user.as_ref().zip(removal.user_id).is_some_and(|(user, id)| user.id != id);
+
         Departure {
             is_created: removal.is_created && !is_other_account,
             gives_access: removal.access.is_some(),
@@ -150,6 +153,7 @@ impl<'r> Survey<'r> {
                 .contains(membership)
             })
         };
+
         let mut remaining = memberships(own_claim(object.id, object.claims), properties);
         remaining.retain(|membership| {
             let Membership { user, group } = membership;
@@ -204,6 +208,7 @@ impl<'r> Survey<'r> {
         if !object.claims.iter().any(|claim| self.is_declared(claim)) {
             return None;
         }
+
         let files =
             object.claims.iter().filter(|claim| claim.domain == PATH && claim.qualifier.is_empty());
         let has_only_parts = |file: &Claim| {
@@ -219,6 +224,7 @@ impl<'r> Survey<'r> {
                 && !self.is_declared(file)
                 && self.node.file_stamp(&file.key.0).is_some()
         };
+
         Some(match files.clone().find(is_left_over) {
             Some(file) if !self.renamed.contains_key(object.id) => {
                 Heir::AllBut(file.key.to_string())
@@ -238,10 +244,12 @@ impl<'r> Survey<'r> {
         {
             return None;
         }
+
         let directory = own_claim(object.id, object.claims).filter(|claim| {
             claim.domain == PATH
                 && matches!(claim.qualifier.as_str(), "" | REST_QUALIFIER | DIRECTORY_QUALIFIER)
         })?;
+
         // A resource that lists its files can delete them, and leave the directory to others.
         let removal = &object.recorded.removal;
         let is_selective = removal.successor.is_some() || removal.access.is_some();
@@ -249,6 +257,7 @@ impl<'r> Survey<'r> {
             Some(files) if is_selective => files.iter().any(|file| file.as_bytes() == name),
             _ => true,
         };
+
         let prefix = [directory.key.0.as_slice(), b"/"].concat();
         let inner = self.declared.iter().find(|claim| {
             claim.domain == PATH
@@ -313,6 +322,7 @@ impl<'r> Survey<'r> {
         if recorded.secrets.is_none() || has_only_credentials {
             return None;
         }
+
         let is_changed = self.changed_by_hand(object);
         let directory = &own_claim(id, claims)?.key;
         let listed = properties.files.iter().flatten().map(|name| format!("{directory}/{name}"));
@@ -336,6 +346,7 @@ impl<'r> Survey<'r> {
                 .collect::<Vec<_>>(),
         );
         let (converged, was_repair) = last.unwrap_or_default();
+
         // The undo of a repair brings the edit back.
         let is_of_undo =
             move |time| !was_repair && self.times.undos().any(|undo| undo.contains(&time));
@@ -359,6 +370,7 @@ impl<'r> Survey<'r> {
         if open.is_empty() || self.times.undos().next().is_none() {
             return false;
         }
+
         let is_changed = self.changed_by_hand(object);
         let retirement = Retirement::new(self.node, "", &[]);
         for _ in 0..MAX_ENTRIES {
@@ -417,10 +429,12 @@ pub(super) fn may_take_over(
             admitted.properties(resource).files.is_none_or(|files| files.contains(&*name))
         })
     };
+
     let meets = |own: &Claim, old: &Claim| match own.qualifier.as_str() {
         REST_QUALIFIER => old.domain == PATH && lists(own, old),
         _ => own.is_on_part_of_file() && old.is_on_part_of_file() && own.key == old.key,
     };
+
     resource.id.type_name != id.type_name
         && resource.all_claims().any(|own| held.iter().any(|old| meets(own, old)))
 }

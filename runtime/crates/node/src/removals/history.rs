@@ -38,6 +38,7 @@ pub(crate) fn last_apply(view: &StateView, owner: &OwnerName) -> Result<LastAppl
             if !report.selection.is_everything() {
                 continue;
             }
+
             let reports = report
                 .resources
                 .into_iter()
@@ -46,6 +47,7 @@ pub(crate) fn last_apply(view: &StateView, owner: &OwnerName) -> Result<LastAppl
             return Ok(LastApply { reports });
         }
     }
+
     Ok(LastApply::default())
 }
 

@@ -130,10 +130,12 @@ pub(crate) fn add(
         let holders = claims_by_holder(view, owner)?.0.into_keys();
         retained.extend(holders.filter(|id| admitted.catalog.is_in_skipped_role(id)));
     }
+
     // The record decides, and not the manifest, which no longer has the resource.
     if !recorded.values().any(|record| record.removal.deletes) {
         return Ok(KeptObjects { noted: left_to_rules, retained, ..KeptObjects::default() });
     }
+
     let planner = Planner {
         admitted,
         view,
@@ -163,6 +165,7 @@ pub(crate) fn add(
         Arc::make_mut(&mut admitted.catalog).edges =
             order::edges(admitted, &inventory.recorded, &leaving);
     }
+
     Ok(kept)
 }
 
@@ -175,10 +178,12 @@ impl Planner<'_> {
         let Self { admitted, view, context, unresolved, .. } = *self;
         let (mut own, of_other_manifests) = claims_by_holder(view, &admitted.catalog.owner)?;
         own.values_mut().for_each(drop_exclusions);
+
         let parts = dropped_parts(admitted, &context.node, &mut recorded, &mut own, |id| {
             let modules = self.modules(id).ok()?;
             (!unresolved.contains_key(id)).then(|| modules.module.module.clone())
         });
+
         for (id, record) in &recorded {
             // A replacement that was refused, or has failed, leaves the claims of the new object with
             // the record of the old one.
@@ -191,6 +196,7 @@ impl Planner<'_> {
                 *held = with_real_paths(&context.node, &validated.footprint.claims);
             }
         }
+
         let mut kept = separate_old_objects(
             admitted,
             &mut recorded,
@@ -201,6 +207,7 @@ impl Planner<'_> {
         );
         kept.gated_access = GatedAccess::find(admitted, &context.node, &recorded, &own);
         kept.noted.extend(kept.gated_access.iter().filter_map(GatedAccess::always_skipped));
+
         Ok((Inventory { recorded, own, of_other_manifests }, kept))
     }
 
@@ -227,6 +234,7 @@ impl Planner<'_> {
                 });
             }
         }
+
         objects.sort_by_key(|object| {
             let removal = &object.recorded.removal;
             (!removal.is_created && removal.access.is_none(), object.account().is_some())
@@ -249,6 +257,7 @@ impl Planner<'_> {
         if objects.is_empty() {
             return Ok((deletions, notes));
         }
+
         let last_apply = last_apply(view, owner)?;
         let claims = (&inventory.own, inventory.of_other_manifests.as_slice());
         let survey = Survey::new(
@@ -259,6 +268,7 @@ impl Planner<'_> {
             claims,
             &last_apply,
         );
+
         for object in objects {
             let id = object.id;
             let claim = own_claim(object.id, object.claims);
@@ -272,6 +282,7 @@ impl Planner<'_> {
             {
                 departure.account = Some(Account::Open(name));
             }
+
             // Only a deletion that is wanted may read secrets.
             if decide(&departure) == Fate::Delete {
                 match self.deletion(object) {
@@ -279,6 +290,7 @@ impl Planner<'_> {
                     Err(obstacle) => departure.obstacle = Some(obstacle),
                 }
             }
+
             match decide(&departure) {
                 Fate::Delete => {
                     // The second name of a part may find its successor, which is no change by hand.
@@ -333,6 +345,7 @@ impl Planner<'_> {
                 }
             }
         }
+
         // A service whose unit goes needs no note of its own.
         let claims = deletions.iter().flat_map(|deletion| &deletion.resource.claims);
         let retirement = Retirement::new(node, "", &[]);
@@ -357,6 +370,7 @@ impl Planner<'_> {
         };
         let services = inventory.own.iter().filter(|(_, claims)| claims.iter().any(loses_unit));
         kept.noted.extend(services.map(|(id, _)| id.clone()));
+
         // A service that leaves together with its files would otherwise go on serving them.
         let declared = undeclared::declared_ids(admitted);
         let subscribers: BTreeSet<_> =
@@ -369,6 +383,7 @@ impl Planner<'_> {
             ..0,
             leaving.filter_map(|id| self.last_refresh(id, inventory.recorded.get(id)?)),
         );
+
         kept.deleted = deleted
             .iter()
             .map(|object| (object.id.clone(), object.recorded.removal.project))
@@ -418,6 +433,7 @@ impl Planner<'_> {
         kept: &mut KeptObjects,
     ) -> Result<bool, NodeError> {
         kept.noted.insert(object.id.clone());
+
         match &departure.heir {
             // The directory can go once the resource in it does.
             Some(Heir::Inside(_)) => {
@@ -442,6 +458,7 @@ impl Planner<'_> {
             }
             _ => {}
         }
+
         Ok(true)
     }
 
@@ -453,6 +470,7 @@ impl Planner<'_> {
         deleted: &[Undeclared<'_>],
     ) -> Result<(), NodeError> {
         let declared = undeclared::declared_ids(self.admitted);
+
         // The parts of a resource count as one object.
         let whole: BTreeMap<_, _> = parts.iter().map(|part| (&part.id, &part.of)).collect();
         let is_replaced = |object: &Undeclared<'_>| {
@@ -461,6 +479,7 @@ impl Planner<'_> {
         let count = |ids: &mut dyn Iterator<Item = &ResourceId>| {
             ids.map(|id| whole.get(id).copied().unwrap_or(id)).collect::<BTreeSet<_>>().len()
         };
+
         let gone: BTreeSet<_> =
             deleted.iter().filter(|object| !is_replaced(object)).map(|object| object.id).collect();
         let has_other_parts = |of: &ResourceId| {
@@ -470,6 +489,7 @@ impl Planner<'_> {
             &mut gone.into_iter().filter(|id| whole.get(id).is_none_or(|of| !has_other_parts(of))),
         );
         let objects = count(&mut inventory.recorded.keys());
+
         let owner = &self.admitted.catalog.owner;
         if removals * 2 > objects {
             return Err(NodeError::needs_option(
@@ -520,6 +540,7 @@ impl Planner<'_> {
                 last.is_some_and(|last| resource.state.desired() == Some(&last.inputs))
             })
         };
+
         self.admitted
             .catalog
             .resources
@@ -556,12 +577,14 @@ impl Planner<'_> {
                     .to_owned(),
             );
         }
+
         let mut resource = removal(id, recorded, modules, &[])?;
         let lost_secrets =
             self.secrets.restore(&resource, recorded, self.admitted, &self.context.policy);
         if !lost_secrets.is_empty() {
             resource = removal(id, recorded, modules, &lost_secrets)?;
         }
+
         // A resource that follows the home of its user claims other paths than it declares.
         let follows_home = resource
             .effects
@@ -582,6 +605,7 @@ impl Planner<'_> {
             Some(other) => return Err(format!("it also manages `{}`", other.key)),
             None => {}
         }
+
         let providers = modules.providers.cloned().unwrap_or_default();
         denial(module, &resource)
             .map_or(Ok(Deletion { module: module.clone(), providers, resource }), Err)
@@ -718,6 +742,7 @@ fn separate_old_objects(
             && !unresolved.contains_key(id)
             && !left_to_rules.contains(id)
     };
+
     let moved = moved_resources(admitted, own, |id| {
         recorded.get(id).is_some_and(|recorded| is_deletable(id, recorded))
     });
@@ -726,8 +751,10 @@ fn separate_old_objects(
         noted: left_to_rules,
         ..KeptObjects::default()
     };
+
     record_old_objects(recorded, &kept_objects.old);
     rename(own, &kept_objects.old.moved);
+
     let old_addresses: BTreeMap<_, _> =
         kept_objects.old.moved.iter().map(|(id, old)| (id, old)).collect();
     for resource in &admitted.catalog.resources {
@@ -735,6 +762,7 @@ fn separate_old_objects(
             claims.retain(|claim| !resource.all_claims().any(|other| other.overlaps(claim)));
         }
     }
+
     kept_objects.noted.extend(kept_objects.old.moved.iter().map(|(id, _)| id.clone()));
     for part in &kept_objects.old.parts {
         // All keys that leave a resource are deleted, so none is left in place.
@@ -743,6 +771,7 @@ fn separate_old_objects(
         }
         own.insert(part.id.clone(), part.claims.clone());
     }
+
     kept_objects
 }
 
@@ -815,6 +844,7 @@ pub(crate) fn forget(
     reports: &[ResourceReport],
 ) -> Result<Vec<Note>, NodeError> {
     const MAX_NOTES: usize = 20;
+
     let removals: BTreeSet<&ResourceId> = admitted
         .catalog
         .resources
@@ -847,6 +877,7 @@ pub(crate) fn forget(
 
     // The records list the created paths, so they are read before they are forgotten.
     let recorded = store.view().recorded_of(&admitted.catalog.owner)?;
+
     store.forget_deleted(&admitted.catalog.owner, &deleted)?;
     let claimed: BTreeSet<_> = store
         .view()
@@ -854,6 +885,7 @@ pub(crate) fn forget(
         .into_iter()
         .map(|holding| holding.held.claim.key)
         .collect();
+
     let mut notes = Vec::new();
     let created = deleted.iter().filter_map(|id| {
         Some(recorded.get(id)?.removal.created_paths.iter().map(move |path| (path, id)))
@@ -871,6 +903,7 @@ pub(crate) fn forget(
                 .remove_if_empty(&path.0);
         let ends_as =
             |outcome| reports.iter().any(|report| report.id == *id && report.outcome == outcome);
+
         let fate = match removed {
             Ok(true) if has_existed && ends_as(Outcome::Unchanged) => {
                 "deleted, because it is empty"
@@ -882,6 +915,7 @@ pub(crate) fn forget(
         let message = format!("a run has created `{path}` for {id}; it is {fate}");
         notes.push(Note { kind: None, severity: Severity::Info, message, hint: None });
     }
+
     notes.truncate(MAX_NOTES);
     Ok(notes)
 }

@@ -38,6 +38,7 @@ pub(crate) fn moved_resources(
         if resource.control.is_some() || resource.forbids_replacement {
             return None;
         }
+
         let held = own_claim(id, own.get(id)?)?;
         let claim = own_claim(id, resource.all_claims())?;
         // Values of kernel parameters, for example, are not part of the object. Nor is a home part
@@ -56,9 +57,11 @@ pub(crate) fn moved_resources(
         let is_other = held.domain == claim.domain
             && (&held.key, &held.qualifier) != (&claim.key, &claim.qualifier)
             && !own[id].iter().filter(is_part).any(is_shared);
+
         let can_delete = admitted.modules.get(&id.type_name)?.module.description().can_delete();
         (is_other && can_delete && is_deletable(id)).then(|| old_object_address(id, held))?
     };
+
     let resources = admitted.catalog.resources.iter();
     resources.filter_map(|resource| Some((resource.id.clone(), old_address(resource)?))).collect()
 }
@@ -97,6 +100,7 @@ pub(crate) fn heirs(
             .filter(|held| Some(&held.domain) == domain)
             .any(|held| resource.all_claims().any(|claim| claim.overlaps(held)))
     };
+
     let (keeping, others): (Vec<_>, Vec<_>) =
         admitted.catalog.resources.iter().partition(keeps_object);
     let keeping: BTreeSet<&ResourceId> = keeping.into_iter().map(|resource| &resource.id).collect();
@@ -109,6 +113,7 @@ pub(crate) fn heirs(
             ))
         })
         .collect();
+
     let left = own.iter().filter(|(id, _)| is_recorded(id) && !keeping.contains(id));
     left.filter_map(|(id, claims)| {
         let own = own_claim(id, claims)?;
@@ -137,6 +142,7 @@ pub(crate) fn renames_left_to_rules(
 ) -> Result<BTreeSet<ResourceId>, NodeError> {
     let mut resources = BTreeSet::new();
     let interrupted = view.interrupted_creations(&admitted.catalog.owner)?;
+
     for resource in &admitted.catalog.resources {
         let module = &admitted.modules[&resource.id.type_name].module;
         let selectors = &module.description().selectors;
@@ -146,6 +152,7 @@ pub(crate) fn renames_left_to_rules(
         let Some(recorded) = view.recorded(&admitted.catalog.owner, &resource.id)? else {
             continue;
         };
+
         let last = recorded.inputs.json();
         let comparison = StateComparison(module);
         let desired = resource
@@ -159,6 +166,7 @@ pub(crate) fn renames_left_to_rules(
             && comparison.has_same_name(&last, &desired);
         let is_as_recorded = on_large_stack(|| module.validate(&last))
             .is_ok_and(|validated| validated.footprint.claims == resource.claims);
+
         if is_respelled
             || is_as_recorded
             || (!recorded.converged && interrupted.contains_key(&resource.id))
@@ -168,6 +176,7 @@ pub(crate) fn renames_left_to_rules(
             resources.insert(resource.id.clone());
         }
     }
+
     if !resources.is_empty() {
         // An heir gets another record, so it cannot replace its old object.
         for heir in heirs(admitted, &own()?, |_| true).values() {
@@ -261,6 +270,7 @@ pub(crate) fn dropped_parts(
     let is_among = |claim: &Claim, claims: &BTreeSet<Claim>| {
         with_real_paths(node, [claim]).iter().any(|claim| claims.contains(claim))
     };
+
     let mut dropped = Vec::new();
     for (id, record) in recorded.iter_mut().filter(|(_, record)| record.removal.deletes) {
         // A resource that may be skipped must not lose its parts.
@@ -270,6 +280,7 @@ pub(crate) fn dropped_parts(
             continue;
         }
         let (Some(module), Some(held)) = (module(id), own.get_mut(id)) else { continue };
+
         let mut parts = listed_parts(&module, &record.inputs);
         let declared = resources.iter().find(|resource| resource.id == *id);
         if let Some(renamed) =
@@ -277,6 +288,7 @@ pub(crate) fn dropped_parts(
         {
             parts = listed_parts(&module, &renamed);
         }
+
         // A single part is the whole object of its resource, and so are values that all go
         // together. A replaced key is not: its new path may be another name of the same file.
         let is_declared = declared.is_some();
@@ -295,9 +307,11 @@ pub(crate) fn dropped_parts(
         if record.removal.is_created && goes_whole {
             continue;
         }
+
         record.removal.is_created = false;
         let created = std::mem::take(&mut record.removal.created_parts);
         let created: BTreeSet<_> = with_real_paths(node, &created).into_iter().collect();
+
         let mut leaving = BTreeSet::new();
         for ListedPart { inputs, claims, access } in parts {
             let with_real = with_real_paths(node, &claims);
@@ -309,6 +323,7 @@ pub(crate) fn dropped_parts(
             let Some(address) = claim.and_then(|claim| old_object_address(id, claim)) else {
                 continue;
             };
+
             leaving.extend(with_real);
             let access = record.removal.access.as_ref().and(access);
             let removal = Removal {
@@ -324,8 +339,10 @@ pub(crate) fn dropped_parts(
                 claims,
             });
         }
+
         held.retain(|claim| !is_among(claim, &leaving));
     }
+
     dropped
 }
 
@@ -344,6 +361,7 @@ fn under_new_path(
     if old.key == new.key || real_path(old) != real_path(new) {
         return None;
     }
+
     let last = record.inputs.json();
     let mut state = resource.state.desired()?.json();
     for name in [attribute_with_parts(module, &last)?, "ensure"] {

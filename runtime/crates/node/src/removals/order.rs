@@ -41,6 +41,7 @@ pub(super) fn edges(
         .filter_map(|deletion| Some((path_of(deletion)?, &deletion.id)))
         .collect();
     let orders = Orders { admitted, recorded, declared, deletions, deleted_paths, leaving };
+
     let mut edges = admitted.catalog.edges.clone();
     for deletion in orders.deletions.values() {
         let required = [
@@ -57,6 +58,7 @@ pub(super) fn edges(
             subscribers.map(|id| edge(deletion, (&deletion.id, id), EdgeReason::Subscribe)),
         );
     }
+
     // These orders are guesses, so each gives way to any order that is known.
     for deletion in orders.deletions.values() {
         let guessed = [
@@ -73,6 +75,7 @@ pub(super) fn edges(
             }
         }
     }
+
     edges.sort_by(|left, right| left.key().cmp(&right.key()));
     edges
 }

@@ -33,6 +33,7 @@ impl SecretSources<'_> {
         let desired = deletion.state.desired().map_or("", |desired| desired.text());
         let owner = &admitted.catalog.owner;
         let bundle = admitted.bundle.digest();
+
         let mut lost = Vec::new();
         for (slot, origin) in recorded
             .removal
@@ -60,11 +61,13 @@ impl SecretSources<'_> {
                     value.map(|value| (value.clone(), None))
                 }
             };
+
             match found {
                 Some((value, limit)) => self.of_run.restore(&deletion.id, slot, value, limit),
                 None => lost.push(slot.to_string()),
             }
         }
+
         lost
     }
 }

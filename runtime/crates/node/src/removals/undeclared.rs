@@ -85,6 +85,7 @@ pub(crate) fn notes(
         HashSet::<_>::from_iter(claims.iter().map(|claim| (&claim.domain, &claim.key)))
     });
     let declared = LazyCell::new(|| declared_ids(admitted));
+
     let (mut objects, mut same): (BTreeMap<ResourceId, Claim>, BTreeSet<ResourceId>) =
         Default::default();
     let mut parts: BTreeMap<(ResourceId, String), Claim> = BTreeMap::new();
@@ -109,6 +110,7 @@ pub(crate) fn notes(
     let by_id = LazyCell::new(|| {
         resources.iter().map(|resource| (&resource.id, resource)).collect::<BTreeMap<_, _>>()
     });
+
     let mut of_roles = of_dropped_roles.clone();
     let is_of_dropped_role = |id: &ResourceId| dropped_role(&admitted.catalog, id).is_some();
     for resource in resources.iter().filter(|resource| is_last_refresh(resource)) {
@@ -116,6 +118,7 @@ pub(crate) fn notes(
             of_roles.insert(resource.id.clone(), unit.to_string());
         }
     }
+
     let held = outdated
         .iter()
         .filter(|(_, held)| !keeps_a_name(held))
@@ -128,6 +131,7 @@ pub(crate) fn notes(
         if is_skipped || unresolved.contains_key(&resource) || noted.contains(&resource) {
             continue;
         }
+
         if !claims.contains(&claim)
             && let Some(current) = by_id
                 .get(&resource)
@@ -136,11 +140,13 @@ pub(crate) fn notes(
         {
             files.push((resource.clone(), claim.clone()));
         }
+
         let is_managed = managed.contains(&(&claim.domain, &claim.key));
         // A unit has aliases and a path may have links, which only a run finds.
         if is_managed && declared.contains(&resource) {
             same.insert(resource.clone());
         }
+
         if is_managed && is_dropped_part(&claim) {
             // Sorted by path, so the file replaces its directory, but `authorized_keys2` does not
             // replace `authorized_keys`.
@@ -161,6 +167,7 @@ pub(crate) fn notes(
             objects.insert(resource, claim);
         }
     }
+
     objects.retain(|resource, claim| {
         !same.contains(resource) && !managed.contains(&(&claim.domain, &claim.key))
     });
@@ -170,6 +177,7 @@ pub(crate) fn notes(
             same.contains(resource) && !managed.contains(&(&claim.domain, &claim.key))
         })
         .collect();
+
     let mut of_access = Vec::new();
     for id in objects.keys().chain(parts.keys().map(|(id, _)| id)).collect::<BTreeSet<_>>() {
         if view
@@ -209,12 +217,14 @@ pub(crate) fn notes(
         .chain(files)
         .map(|(resource, claim)| format!("{resource} ({})", claim.key))
         .collect();
+
     let deletes = objects.is_empty()
         || view.deletes_removed(&admitted.catalog.owner)?
         || admitted.catalog.resources.iter().any(|resource| resource.removed == Removed::Delete);
     let deletion = (!deletes)
         .then_some("`manifest { removed = \"delete\" }` lets later runs delete what they created");
     let by_hand = "remove them from their files, or declare them with `ensure = \"absent\"`";
+
     let unclaimed = view
         .recorded_without_claims(&admitted.catalog.owner)?
         .into_iter()
@@ -228,6 +238,7 @@ pub(crate) fn notes(
         .filter(|(id, inputs)| !is_declared(inputs) && !is_of_dropped_role(id))
         .map(|(id, _)| format!("{id} (what its command has done)"))
         .collect();
+
     Ok([
         kept_notes(parts, Some(by_hand)),
         kept_notes(objects, deletion),

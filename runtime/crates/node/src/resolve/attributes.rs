@@ -120,10 +120,12 @@ impl NodeScope for AttributeScope {
         if self.0.resource(id).is_none() {
             return Err(format!("the resource `{id}` does not exist"));
         }
+
         let description = self.0.module(id).description();
         if let Some(output) = description.output(name) {
             return self.0.read_output(id, output);
         }
+
         let attribute =
             description.attribute(name).map_or(name, |attribute| attribute.name.as_str());
         let name = format!("{id}.{attribute}");
@@ -134,6 +136,7 @@ impl NodeScope for AttributeScope {
                 "`{name}` depends on itself, or exports are nested more than {MAX_EXPORT_DEPTH} levels deep"
             ));
         }
+
         self.0.reading.borrow_mut().push(name);
         let parameters = Rc::new(DeferredAttributes::new(Rc::clone(&self.0), id.clone()));
         let read = self.0.module(id).resolve_export(
@@ -142,6 +145,7 @@ impl NodeScope for AttributeScope {
             Rc::clone(&parameters) as Rc<dyn Parameters>,
         );
         self.0.reading.borrow_mut().pop();
+
         let json = match read {
             Ok(_) if parameters.has_failed() => {
                 return Err(parameters.to_resolve_error(DefinitionError::Parameter).message);
@@ -232,11 +236,13 @@ impl DeferredAttributes {
                 host_access::text::escape(path)
             ))
         };
+
         let path: AttributePath = path.parse().map_err(|_| unknown())?;
         if self.options.is_some() {
             let name = if path.block.is_none() { path.name.as_deref() } else { None };
             return self.read(name.ok_or_else(unknown)?);
         }
+
         let block = match &path.block {
             None => None,
             Some((name, index)) => {
@@ -261,6 +267,7 @@ impl DeferredAttributes {
         if let Some(provider) = &self.options {
             return self.option(resource, provider, name);
         }
+
         let CatalogState::Deferred { attributes, blocks, .. } = &resource.state else {
             return Err(self.fail(format!(
                 "the bundle does not contain the attributes of `{}`, which was compiled or skipped on the controller",
@@ -304,11 +311,13 @@ impl DeferredAttributes {
     fn evaluate(&self, name: &str) -> Result<Option<Json>, ParameterError> {
         let (attribute, expression) = self.attribute(name)?;
         let Some(expression) = expression else { return Ok(None) };
+
         let value = evaluate_on_node(expression, &AttributeScope(Rc::clone(&self.node)));
         let evaluated =
             value.map_err(|error| self.fail(format!("{} ({})", error.summary, error.span)))?;
         let sensitive = evaluated.sensitive || attribute.sensitive;
         self.reads.sensitive.set(self.reads.sensitive.get() || sensitive);
+
         // Check the real value. The module receives a slot in place of each sensitive part.
         let converted = evaluated.value.converted_for(attribute);
         let value = attribute
@@ -324,6 +333,7 @@ impl DeferredAttributes {
         if value.is_none() {
             return Ok(None);
         }
+
         let path = SlotPath::attribute(&self.id, &self.path(name));
         let concealed = slots::conceal(
             &converted,

@@ -153,6 +153,7 @@ impl CatalogClaims {
                     }
                 }
             }
+
             by_path
         })
     }
@@ -196,6 +197,7 @@ impl PathClaims for CatalogClaims {
             .get(&[directory, TREE_SUFFIX].concat())?
             .iter()
             .find(|entry| self.address(entry) == resource)?;
+
         let mut declared = None;
         for (key, entry) in
             self.entries_covering(path).filter(|(_, entry)| entry.index != own.index)
@@ -213,6 +215,7 @@ impl PathClaims for CatalogClaims {
                 PERMISSIONS_QUALIFIER => is_nearer,
                 _ => true,
             };
+
             if is_specific || fills_in {
                 for (flag, (role, _)) in
                     declared.get_or_insert([false; 3]).iter_mut().zip(OWNERSHIP)
@@ -224,6 +227,7 @@ impl PathClaims for CatalogClaims {
                 }
             }
         }
+
         declared
     }
 }

@@ -113,6 +113,7 @@ impl NodeCompileContext<'_> {
                 return Ok(AssetRef::Plain(digest));
             }
         };
+
         let digest = AssetDigest::of(text.as_bytes());
         check_sum(request, digest, |checksum| checksum.matches(text.as_bytes()))?;
         self.node_assets.insert(digest, text.into_bytes().into());

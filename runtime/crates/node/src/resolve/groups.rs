@@ -150,6 +150,7 @@ impl TypeGroups {
         if self.unsupported_types().1.contains(type_name) {
             return Ok(Vec::new());
         }
+
         let deadline = group.longest_deadline();
         // Most types never have conflicts, and can say so without a copy of a large group.
         let sample = &group.declared[..group.declared.len().min(SAMPLE_SIZE)];
@@ -157,6 +158,7 @@ impl TypeGroups {
         if answer.is_ok() && sample.len() < group.declared.len() {
             answer = attempt.composition_conflicts(&group.declared, deadline, reason).await;
         }
+
         match answer {
             Err(AttemptError::Module(LifecycleError { unsupported: true, .. })) => {
                 self.unsupported_types().1.insert(type_name.clone());

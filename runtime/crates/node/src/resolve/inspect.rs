@@ -53,6 +53,7 @@ impl<'a> Inspection<'a> {
                 Err(failure) => *planned = NodeResource::Ended(failure.to_report(resolved)),
             }
         };
+
         // The first resource of a type shows if the others have to ask the node. Those do it in
         // parallel.
         let mut types = BTreeSet::new();
@@ -66,12 +67,14 @@ impl<'a> Inspection<'a> {
                 others.push(planned);
             }
         }
+
         let share = others.len().div_ceil(parallelism.max(1)).max(1);
         thread::scope(|scope| {
             for share in others.chunks_mut(share) {
                 scope.spawn(|| share.iter_mut().for_each(|planned| inspect(planned)));
             }
         });
+
         self.groups
             .types()
             .iter()
@@ -90,8 +93,10 @@ impl<'a> Inspection<'a> {
         if let Some(claim) = resolved.claims_not_held(safety.claims.clone()).first() {
             return Err(InspectionFailure::undeclared(claim).to_report(resolved));
         }
+
         resolved.set_safety(safety);
         self.groups.add(resolved);
+
         let conflicts = self.conflicts_of_type(resolved).await;
         let own_conflict = conflicts.map(|conflicts| {
             conflicts.into_iter().find(|conflict| conflict.resources.contains(resolved.id()))
@@ -101,6 +106,7 @@ impl<'a> Inspection<'a> {
             Ok(Some(conflict)) => InspectionFailure::refused(conflict.message, None),
             Err(failure) => failure,
         };
+
         self.groups.remove(resolved.id());
         Err(failed.to_report(resolved))
     }
@@ -135,6 +141,7 @@ impl<'a> Inspection<'a> {
                     .note_offered_capabilities(type_name, trusted_answer(offered, &mut attempt)?)
             }
         };
+
         match resolved.capabilities().iter().find(|needed| {
             !offered.is_empty() && !offered.contains(needed) && !is_qualifier(needed)
         }) {
@@ -156,6 +163,7 @@ impl<'a> Inspection<'a> {
             _ => None,
         });
         let Some(representative) = representative else { return Vec::new() };
+
         match self.conflicts_of_type(representative).await {
             Ok(conflicts) => conflicts,
             Err(failure) => {
@@ -227,12 +235,14 @@ impl InspectionFailure {
                 (diagnostic.into(), denied)
             }
         };
+
         let host = attempt.host();
         let denial = if may_be_denied {
             host.denied_change().or_else(|| host.denials().0.last())
         } else {
             None
         };
+
         match denial {
             Some(denial) => Self {
                 is_refusal: true,

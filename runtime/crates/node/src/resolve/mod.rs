@@ -97,6 +97,7 @@ pub fn resolve(
         outputs.clone(),
         Arc::clone(&secrets),
     ));
+
     let mut node_assets = NodeAssets::new();
     let all = 0..admitted.catalog.resources.len();
     let resolved = on_large_stack(|| {
@@ -106,9 +107,11 @@ pub fn resolve(
         removal::refresh_credentials(&mut resolved, &secrets);
         resolved
     });
+
     let assets = Arc::new(RunAssets::new(admitted.bundle.clone(), node_assets, secrets));
     let effects = admitted.catalog.resources.iter().flat_map(Resource::all_effects);
     node.announce(effects.map(|effect| (effect.domain.as_str(), effect.key.0.as_slice())));
+
     let groups = TypeGroups::default();
     let resolver = Resolver {
         sources,
@@ -131,6 +134,7 @@ pub fn resolve(
             NodeResource::Ended(_) | NodeResource::Deferred(_) => None,
         })
     };
+
     groups.fill(known());
     // Before any module runs, so that none reads a secret that an earlier run has written without a
     // mark.
@@ -138,6 +142,7 @@ pub fn resolve(
         .add(known().flat_map(ResolvedResource::secret_files))
         .expect("a run saves marks only after this step");
     node.set_path_claims(Arc::new(claims::CatalogClaims::new(admitted, &resources)));
+
     let inspection = inspect::Inspection::new(node, &assets, &groups);
     let conflicts = inspection.run(&mut resources, parallelism, runtime);
     ResolvedCatalog { resources, groups, assets, outputs, conflicts }

@@ -56,6 +56,7 @@ impl RunOutputs {
     pub(super) fn read(&self, id: &ResourceId, output: &Output) -> Result<Value, UnknownOutput> {
         let available = self.0.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned();
         let unread = |why| UnknownOutput { resource: id.clone(), output: output.name.clone(), why };
+
         let json = match available.as_deref() {
             None => return Err(unread(UnknownReason::NotFinished)),
             Some(AvailableOutputs::WouldChange { lasting, .. }) => lasting
@@ -70,11 +71,13 @@ impl RunOutputs {
                 outputs.get(&output.name).ok_or_else(|| unread(UnknownReason::NotRecorded))?
             }
         };
+
         // Outputs of this run have been checked. Recorded ones may come from another version of
         // the module.
         if !output.output_type.accepts(json) {
             return Err(unread(UnknownReason::OtherType));
         }
+
         let value = Value::from_json(json).map_err(|_| unread(UnknownReason::OtherType))?;
         Ok(if output.sensitive { value.marked(&Marks::sensitive()) } else { value })
     }
@@ -114,6 +117,7 @@ impl UnknownOutput {
             ResolveError::failed(message).with_hint(hint).report(resource)
         };
         let again = "the outputs are recorded when the module changes the object";
+
         match why {
             UnknownReason::WouldChange => {
                 let may_replace = pending_replacing_attributes(resource, selectors);

@@ -44,6 +44,7 @@ pub(crate) fn for_effects(
         .iter()
         .map(host_effect)
         .filter(|effect| admitted.grant.builtin || effect.claim().is_none());
+
     Permissions {
         resource: id.to_string(),
         slot_prefix: id.slot_path(),
@@ -78,6 +79,7 @@ pub(super) fn of_provider(
     // An asset is sensitive if either the type or the options treat it as sensitive.
     let assets =
         assets.chain(semantics.assets.iter().map(|asset| asset_permission(asset, of_type)));
+
     let mut named = BTreeMap::new();
     for (asset, sensitivity) in assets {
         let strictest = named.entry(asset).or_insert(sensitivity);
@@ -85,6 +87,7 @@ pub(super) fn of_provider(
             *strictest = sensitivity;
         }
     }
+
     Permissions {
         resource: id.to_string(),
         slot_prefix: id.slot_path(),
@@ -126,6 +129,7 @@ pub(crate) fn of_discovery(
         provider: None,
         holds_data: false,
     };
+
     (
         permissions,
         AttemptLimits {

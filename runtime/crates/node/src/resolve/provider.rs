@@ -134,6 +134,7 @@ pub(super) fn resolve(
     node_assets: &mut NodeAssets,
 ) -> Result<(), Box<ResourceReport>> {
     let Some(providers) = &resource.providers else { return Ok(()) };
+
     let sources = &node.sources;
     let admitted = sources.providers(&resource.id);
     let admitted =
@@ -143,6 +144,7 @@ pub(super) fn resolve(
         ProviderPreference { forced: providers.forced.clone(), ..sources.preference(&resource.id) };
     let name = select(&resource.id.type_name, &candidates, &sources.identity, &preference);
     let name = name.map_err(|why| selection_failure_report(resource, why))?;
+
     let options =
         resolve_options(node, resource, &name, &providers.candidates[&name], resolved, node_assets);
     options.map_err(|error| {
@@ -192,6 +194,7 @@ fn resolve_options(
         footprint: &footprint,
         desired: Some(&desired),
     };
+
     let (options, validated, added) = match candidate {
         ProviderOptions::Refused { message, hint } => {
             return Err(ResolveError { hint: hint.clone(), ..ResolveError::failed(message) });
@@ -220,6 +223,7 @@ fn resolve_options(
             (compiled.desired, compiled.validated, added)
         }
     };
+
     check_footprint("provider", &validated.footprint, added).map_err(ResolveError::refused)?;
     resolved
         .set_provider(admitted, added, options, &validated.semantics)

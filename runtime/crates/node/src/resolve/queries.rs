@@ -31,6 +31,7 @@ impl QueryAnswers {
         if let Some(answer) = known().get(&key) {
             return Ok(answer.clone());
         }
+
         let answer = match query {
             NodeQuery::PathExists => Json::Bool(
                 self.node.path_exists(subject.as_bytes()).map_err(|error| error.to_string())?,
@@ -47,6 +48,7 @@ impl QueryAnswers {
                 packages.get(subject).cloned().map_or(Json::Null, Json::String)
             }
         };
+
         Ok(known().entry(key).or_insert(answer).clone())
     }
 

@@ -75,6 +75,7 @@ fn in_absent_state(
     if description.schema_version != recorded.schema_version {
         return Err(format!("another version of `{}` managed it", id.type_name));
     }
+
     let desired_state = DesiredState::read(recorded.inputs.json(), description.has_providers)?;
     let failed = |error: DefinitionError| error.to_string();
     let (desired, validated, providers, recorded) = on_large_stack(|| {
@@ -92,6 +93,7 @@ fn in_absent_state(
         });
         Ok::<_, String>((desired, validated, provider.transpose()?, recorded))
     })?;
+
     let mut footprint = validated.footprint;
     footprint.effects.extend(additional_read_effects(recorded.effects, &footprint.effects));
     Ok(Resource {
@@ -147,6 +149,7 @@ pub fn listed_parts(module: &Module, desired: &CanonicalJson) -> Vec<ListedPart>
         Json::Array(items) => items.iter().map(|item| Json::Array(vec![item.clone()])).collect(),
         values => single_values(values),
     };
+
     let single = |part: Json| {
         let mut state = desired.clone();
         state[name] = part;
@@ -158,6 +161,7 @@ pub fn listed_parts(module: &Module, desired: &CanonicalJson) -> Vec<ListedPart>
             access: semantics.access,
         })
     };
+
     on_large_stack(|| parts.into_iter().filter_map(single).collect())
 }
 
@@ -266,6 +270,7 @@ impl ResolvedResource {
         }) {
             return None;
         }
+
         // A resource can use only its own slots.
         let mut text = current.to_string();
         for slot in &sibling.secrets {
@@ -276,6 +281,7 @@ impl ResolvedResource {
                 text = text.replace(slot.as_str(), &copy);
             }
         }
+
         let desired = with_credentials(own, &serde_json::from_str(&text).ok()?, description);
         let semantics = self.module().validate(&desired).ok()?.semantics;
         let state = CatalogState::Compiled { desired: canonical_json(&desired).ok()?, semantics };
@@ -306,6 +312,7 @@ pub(super) fn refresh_credentials(
         .flatten()
         .filter(has_configuration)
         .partition(|resource| resource.is_removal());
+
     for deletion in deletions {
         let mut siblings =
             declared.iter().filter(|sibling| sibling.id().type_name == deletion.id().type_name);

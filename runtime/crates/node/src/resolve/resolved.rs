@@ -315,6 +315,7 @@ impl ResolvedResource {
             (options, semantics),
             self.limits(),
         )?;
+
         let desired_state =
             DesiredState { desired: self.desired.json(), provider: Some(provider.to_recorded()) };
         self.desired_with_provider = canonical_json(&desired_state.json())?;

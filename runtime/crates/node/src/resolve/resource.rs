@@ -55,6 +55,7 @@ fn resolve_with(
     {
         return Err(gate::skipped_report(resource, reason));
     }
+
     *node.resolving.borrow_mut() = Some(resource.id.clone());
     let (desired, semantics) = match &resource.state {
         CatalogState::Compiled { desired, .. } => (desired.clone(), None),
@@ -67,6 +68,7 @@ fn resolve_with(
             (desired, Some(Box::new(semantics)))
         }
     };
+
     let mut resolved = Box::new(ResolvedResource::new(&node.sources, index, desired, semantics));
     provider::resolve(node, resource, &mut resolved, node_assets)?;
     resolved.note_slots();
@@ -75,6 +77,7 @@ fn resolve_with(
         .map(Box::new);
     resolved.secret_limit =
         node.sources.secrets.limit(&resource.id, &resolved.secrets).map(Box::new);
+
     Ok(resolved)
 }
 
@@ -94,6 +97,7 @@ fn compile_deferred(
         node_assets,
     )?;
     check_state(&node.sources, resource, &compiled).map_err(ResolveError::refused)?;
+
     let admitted = node.sources.module(&resource.id);
     let required = required_access::of_state(resource, &compiled.validated.semantics).collect();
     if let Some(refusal) = runtime_policy::refuse_outside_grant(
@@ -104,6 +108,7 @@ fn compile_deferred(
     ) {
         return Err(ResolveError::of_policy(&refusal));
     }
+
     node.sources.secrets.store(&attributes.slots());
     Ok((
         canonical_json(&compiled.desired).map_err(ResolveError::failed)?,

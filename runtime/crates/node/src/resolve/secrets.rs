@@ -116,6 +116,7 @@ impl RunSecrets {
                 "no policy rule allows {reader} to use the secret `{name}`, which it reads through another resource"
             ));
         };
+
         let value =
             self.node.get(name).ok_or_else(|| format!("the secret `{name}` was not loaded"))?;
         self.add_limit(reader, value.clone(), limit.clone());
@@ -133,6 +134,7 @@ impl RunSecrets {
         let of_secrets = limits.get(id)?;
         let mut limit =
             of_secrets.iter().map(|(_, limit)| limit.clone()).reduce(SecretLimit::intersection)?;
+
         // A password that may be sent as it is must not widen the forms of the login beside it, nor be
         // narrowed by them.
         for slot in slots {
@@ -143,6 +145,7 @@ impl RunSecrets {
                 limit.forms_by_slot.insert(slot.to_string(), forms);
             }
         }
+
         Some(limit)
     }
 

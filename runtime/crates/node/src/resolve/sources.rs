@@ -54,6 +54,7 @@ impl ResolveInputs {
         {
             actions.entry(edge.dependent.clone()).or_default().push(edge.clone());
         }
+
         Self {
             relations: OnceLock::new(),
             indices: catalog

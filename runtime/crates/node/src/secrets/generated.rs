@@ -36,8 +36,10 @@ pub(crate) fn read_or_generate(
         .iter()
         .cloned()
         .partition(|name| reads.generated.contains(name.as_str()));
+
     let mut secrets = read(&request.secrets_dir, &provided)?;
     let mut notes = Vec::new();
+
     let records = request.state_dir.join(RECORDS_DIRECTORY);
     let is_apply = request.mode == RunMode::Apply;
     for name in generated {
@@ -49,6 +51,7 @@ pub(crate) fn read_or_generate(
         if !request.is_for_system() && request.secrets_dir == Path::new(SECRETS_PATH) {
             return Err(SecretError::InImage { name }.into());
         }
+
         match read(&request.secrets_dir, std::slice::from_ref(&name)) {
             Err(SecretError::Missing { path, .. }) if is_recorded => {
                 return Err(SecretError::Lost { path, record }.into());
@@ -74,11 +77,13 @@ pub(crate) fn read_or_generate(
             }
             existing => secrets.extend(existing?),
         }
+
         // The record comes second: after a crash in between, the next run finds the secret and uses it.
         if is_apply && !is_recorded {
             write_file(&records, name.as_str(), b"")?;
         }
     }
+
     Ok((secrets, notes))
 }
 

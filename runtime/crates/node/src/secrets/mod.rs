@@ -105,12 +105,14 @@ fn read_one(
             errno => SecretError::Io { path: path.clone(), source: errno.into() },
         },
     )?;
+
     let stat = rustix::fs::fstat(&file)
         .map_err(|errno| SecretError::Io { path: path.clone(), source: errno.into() })?;
     if FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile {
         return Err(SecretError::NotAFile { path });
     }
     check_owner_and_mode(&path, &stat)?;
+
     let mut bytes =
         Zeroizing::new(Vec::with_capacity(usize::try_from(MAX_SECRET_BYTES).unwrap_or(0) + 1));
     let read = File::from(file).take(MAX_SECRET_BYTES + 1).read_to_end(&mut bytes);
@@ -118,6 +120,7 @@ fn read_one(
     if bytes.len() as u64 > MAX_SECRET_BYTES {
         return Err(SecretError::TooLarge { path, cap: MAX_SECRET_BYTES });
     }
+
     let text = std::str::from_utf8(&bytes).map_err(|_| SecretError::NotText { path })?;
     Ok(SecretValue::of(&Json::String(text.strip_suffix('\n').unwrap_or(text).to_owned())))
 }

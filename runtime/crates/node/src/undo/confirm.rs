@@ -161,6 +161,7 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
             "it needs the running system, with systemd".to_owned(),
         ));
     }
+
     let logs = UndoLogs::of(&request.state_dir)?;
     let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
     let state = absolute(&request.state_dir);
@@ -171,6 +172,7 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
             "cannot store the program as `{PROGRAM_PATH}`: {error}"
         ))
     })?;
+
     let policy = request.policy.as_ref().map_or("--policy=none".to_owned(), |path| {
         format!("--policy={}", absolute(path).display())
     });
@@ -193,6 +195,7 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
         state.display(),
         words.join("\" \"")
     );
+
     let process = rustix::process::getpid().as_raw_nonzero().get();
     let is_unattended = request.rollback.confirm == ConfirmMode::IfPossible;
     let armed = || {
@@ -218,6 +221,7 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
             .map_err(std::io::Error::from)
             .map_err(failed("sync", Path::new(UNIT_PATH)))?)
     };
+
     armed().inspect_err(|_| disarm(&logs)).map_err(|error| match error {
         NodeError::CannotAwaitConfirmation(_) => error,
         error => NodeError::CannotAwaitConfirmation(host_access::text::error_chain(&error)),
@@ -281,6 +285,7 @@ pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, No
         disarm(&logs);
         return Ok(Some(run));
     }
+
     // A reboot can end the unit after its rollback, while it cleans up. No unit would then release the node.
     if !Path::new("/etc/systemd/system/multi-user.target.wants").join(CONFIRM_UNIT).exists() {
         let _ = fs::rename(logs.file(EXPIRED_FILE), logs.file(UNDONE_FILE));
@@ -307,6 +312,7 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
     let logs = UndoLogs::of(&request.state_dir)?;
     let pending = logs.file(PENDING_FILE);
     let expired = logs.file(EXPIRED_FILE);
+
     if let Some(PendingConfirmation { within, .. }) = read_json::<PendingConfirmation>(&pending)
         && Path::new(SAME_BOOT_MARKER).exists()
     {
@@ -320,10 +326,12 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
             std::thread::sleep(POLL_INTERVAL);
         }
     }
+
     let _ = fs::rename(&pending, &expired);
     let Some(PendingConfirmation { run, is_unattended, .. }) = read_json(&expired) else {
         return Ok(None);
     };
+
     // A leaver can keep the agent from confirming, for example by filling the disk for a moment.
     let cause = if is_unattended { UndoCause::Failure } else { UndoCause::LockOut };
     let reason = is_unattended.then(|| "the agent has not confirmed it in time".to_owned());
@@ -350,6 +358,7 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
             undone => break Some(undone?.report),
         }
     };
+
     disarm(&logs);
     fs::rename(&expired, logs.file(UNDONE_FILE)).map_err(failed("rename", &expired))?;
     Ok(report)

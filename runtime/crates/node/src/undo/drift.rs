@@ -28,6 +28,7 @@ pub(super) fn has_drifted(
     )?;
     let desired = CanonicalJson::from_canonical(declared.desired.as_str());
     let validated = on_large_stack(|| admitted.module.validate(&desired.json())).ok()?;
+
     let limits = permissions::limits_for(&admitted, &validated.semantics, None);
     let mut permissions =
         permissions::for_effects(&admitted, id, &validated.footprint.effects, &validated.semantics);
@@ -39,6 +40,7 @@ pub(super) fn has_drifted(
         Instant::now() + limits.deadline,
     );
     host.has_new_secrets = false;
+
     let only_changes_by_hand = LifecycleContext { precedes_removal: true, ..Default::default() };
     context.runtime.block_on(async {
         let mut attempt = Attempt::start(&admitted.module, host, limits).await.ok()?;

@@ -99,6 +99,7 @@ pub(crate) fn undo_in_session(
     if is_own_run {
         selection.newer = None;
     }
+
     let target = selection.target.header.run.clone();
     let mut notes = Vec::new();
     if selection.cause == UndoCause::Operator && selection.target.header.undo.is_none() {
@@ -116,6 +117,7 @@ pub(crate) fn undo_in_session(
         has_lacked_space: &has_lacked_space,
         has_failed_early: &has_failed_early,
     };
+
     let report = run(session, work)?;
     Ok(Undone {
         run: target,
@@ -176,9 +178,11 @@ impl Work for Undoing<'_> {
         };
         let key = key.map(|key| key.for_undo()).unwrap_or_default();
         session.context.node.recorder().set_key(key.clone());
+
         let starts_with_login = self.selection.cause == UndoCause::LockOut && id.is_some();
         let pass = if starts_with_login { UndoPass::Login } else { UndoPass::Whole };
         let mut undo = self.selection.plan(session.state.view(), &session.context, pass)?;
+
         // A killed undo has itself changed the objects. And nobody has had the time to edit what a run rolls back at once.
         // After a lock-out, a module that hangs in this comparison would keep the operator out.
         if self.selection.interrupted.is_none()
@@ -189,6 +193,7 @@ impl Work for Undoing<'_> {
                 drift::has_drifted(session, &resource.parse().ok()?, declared)
             });
         }
+
         Ok(PreparedUndo { undo, key })
     }
 
@@ -207,6 +212,7 @@ impl Work for Undoing<'_> {
             has_lacked_space,
             has_failed_early,
         } = self;
+
         let record =
             session.state.view().runs_with_prefix(selection.target.header.run.as_str(), 1)?.pop();
         let author = record.and_then(|record| record.author);
@@ -216,9 +222,11 @@ impl Work for Undoing<'_> {
             report.notes.extend(selection.note_without_steps(steps));
             report
         };
+
         let Some((store, id)) = session.state.store().zip(id) else {
             return Ok(report_of(&undo.steps));
         };
+
         let LogHeader { run: target, owner, release, .. } = &selection.target.header;
         // Rolling an undo back lifts the hold on its release.
         let holds = selection.target.header.undo.as_ref().is_none_or(|undo| !undo.holds);
@@ -243,12 +251,14 @@ impl Work for Undoing<'_> {
                 (created, header)
             }
         };
+
         let limits = session.context.policy.undo_limits();
         let keeps_logs = session.request.rollback.keeps_undo_logs;
         let recorder = session.context.node.recorder();
         let logged_run = header.run.clone();
         let path = log_directory.clone();
         recorder.start(move || Ok(new_log(path.clone(), &header, key.clone(), limits)));
+
         let mut begin = || {
             // The log is on disk before the first change, so the next run completes a killed undo.
             recorder.open_now().map_err(failed("write", &log_directory))?;
@@ -267,6 +277,7 @@ impl Work for Undoing<'_> {
         // This compares digests, so it comes before the recorder forgets their key.
         let has_begun = undo.has_begun(&log_directory);
         let made = made.and(recorder.finish().map_err(failed("write", &log_directory)));
+
         // The operator may choose another way now, which no later run must cross with this undo.
         let cancel = || !has_begun && UndoLogs::remove(&log_directory).is_ok();
         let unfinished = |error: StoreError| {
@@ -316,6 +327,7 @@ impl Work for Undoing<'_> {
             !step.is_change() && (!step.subject.is_empty() || !restored.contains(&step.resource))
         };
         let left = undo.steps.iter().filter(is_left).map(|step| step.resource.clone()).collect();
+
         // The operator may want the access back that this rollback has left revoked, so the run does not count as undone.
         let keeps_access = selection.cause == UndoCause::Failure
             && selection
@@ -325,6 +337,7 @@ impl Work for Undoing<'_> {
         let keeps_access = keeps_access || undo.steps.iter().any(UndoStep::is_kept_for_others);
         let has_failure = undo.steps.iter().any(UndoStep::has_failed);
         let is_complete = !has_failure || gives_up;
+
         for step in undo.refreshes().filter(|step| step.is_change() || step.has_failed()) {
             store
                 .note_refresh_of_undo(owner, &step.resource, step.has_failed())
@@ -340,6 +353,7 @@ impl Work for Undoing<'_> {
         if has_failure && selection.cause == UndoCause::Operator {
             report.notes.push(note_after_failure(target, is_complete));
         }
+
         if let Some(usual_reason) = rollbacks::usual_reason(selection.cause) {
             let rollback = Rollback {
                 owner: owner.clone(),
@@ -352,6 +366,7 @@ impl Work for Undoing<'_> {
             };
             rollbacks::record(session.request, rollback);
         }
+
         // Only the log of the run says which access stays revoked, and the agent is about to ask.
         if !keeps_logs && !keeps_access {
             store.keep_inverse_of(&directory.prune(limits)?)?;
@@ -522,6 +537,7 @@ pub(crate) fn start_log(
             );
         return if needs_log { Err(NodeError::undo_disabled()) } else { Ok(()) };
     }
+
     store.record_inverse(&header.run)?;
     context.node.recorder().start(move || {
         let key = FingerprintKey::find_or_make(&state).map_err(std::io::Error::other)?;
@@ -543,6 +559,7 @@ pub(crate) fn end_log(
     let logs = UndoLogs::of(&request.state_dir)?;
     let own_log = || logs.list().pop().filter(|log| Some(&log.header.run) == report.run.as_ref());
     let entries = own_log().as_ref().map(StoredLog::read).transpose()?;
+
     let changed: Vec<_> =
         report.resources.iter().filter(|resource| resource.outcome == Outcome::Changed).collect();
     let uncertain: Vec<_> =
@@ -585,6 +602,7 @@ pub(crate) fn end_log(
     if !request.rollback.keeps_undo_logs {
         store.keep_inverse_of(&logs.prune(context.policy.undo_limits())?)?;
     }
+
     if has_changes || report.summary().failed > 0 {
         prune_images(context, request, &logs)?;
     }
@@ -621,6 +639,7 @@ pub(crate) fn remaining_key_notes(
         keys.extend(log.read()?.revoked_keys(node));
     }
     let accounts = if keys.is_empty() { Vec::new() } else { node.accounts_with_keys(&keys) };
+
     let mut notes = Vec::new();
     for (account, line) in accounts {
         let end = line.text.char_indices().rev().nth(30).map_or(0, |(index, _)| index);
@@ -633,6 +652,7 @@ pub(crate) fn remaining_key_notes(
         );
         notes.push(Note { kind: None, severity: Severity::Warning, message, hint: Some(hint) });
     }
+
     Ok(notes)
 }
 
@@ -660,6 +680,7 @@ impl<'l> Selection<'l> {
         {
             return Err(interrupted_error(&undo.of));
         }
+
         let target = match unfinished.map(|undo| undo.of.as_str()).or(what.run.as_deref()) {
             None => return Err(nothing_to_undo()),
             Some(start) => match logs
@@ -682,6 +703,7 @@ impl<'l> Selection<'l> {
                 }
             },
         };
+
         let newer =
             logs.rsplit(|log| log.header.run == target.header.run).next().unwrap_or_default();
         let later = newer.iter().find(|log| log.header.undo.is_none() && !is_undone(logs, log));
@@ -689,6 +711,7 @@ impl<'l> Selection<'l> {
             log.has_succeeded == Some(false)
                 && log.header.undo.as_ref().is_some_and(|undo| undo.of == target.header.run)
         });
+
         Ok(Self {
             target,
             is_retry,
@@ -718,6 +741,7 @@ impl<'l> Selection<'l> {
             }
         }
         log.select(pass);
+
         let record = view.runs_with_prefix(self.target.header.run.as_str(), 1)?.pop();
         let policy = TodaysPolicy {
             policy: &context.policy,
@@ -732,6 +756,7 @@ impl<'l> Selection<'l> {
             self.cause,
             interrupted.as_ref(),
         );
+
         let holdings = view.holdings(None, None)?;
         undo.keep_programs_of_shared_directories(|directory| {
             let holding = holdings.iter().find(|holding| {
@@ -741,6 +766,7 @@ impl<'l> Selection<'l> {
             });
             holding.map(|holding| holding.owner.to_string())
         });
+
         // A part of a file belongs to another manifest only if that has changed the file, which the
         // undo sees by itself.
         let others = holdings.iter().filter(|holding| {
@@ -754,6 +780,7 @@ impl<'l> Selection<'l> {
                 )
             })
             .collect();
+
         for step in undo.steps.iter_mut().filter(|step| step.is_change()) {
             let is_used_by_others =
                 step.claim.as_ref().is_some_and(|(domain, _)| *domain != host_access::PATH);
@@ -766,6 +793,7 @@ impl<'l> Selection<'l> {
                     later.header.run
                 ));
             }
+
             // Any manifest can add its rules to a table. The undo sees by itself if another manifest has changed that table.
             if step.effect == StepEffect::Update
                 && step
@@ -775,12 +803,14 @@ impl<'l> Selection<'l> {
             {
                 continue;
             }
+
             if let Some(owner) =
                 step.claim.as_ref().and_then(|(domain, key)| others.get(&(*domain, key.clone())))
             {
                 step.effect = StepEffect::Keep(format!("`{owner}` declares it too"));
             }
         }
+
         Ok(undo)
     }
 
@@ -816,6 +846,7 @@ impl<'l> Selection<'l> {
     ) -> Report {
         let LogHeader { run: target, owner, began, .. } = &self.target.header;
         let mode = if run.is_some() { RunMode::Apply } else { RunMode::Noop };
+
         let mut order = Vec::new();
         let mut by_resource = BTreeMap::<&str, Vec<&UndoStep>>::new();
         for step in steps {
@@ -827,6 +858,7 @@ impl<'l> Selection<'l> {
         let resources = order
             .into_iter()
             .filter_map(|id| Some(resource_report(id.parse().ok()?, &by_resource[id], mode)));
+
         let note = Note {
             kind: Some(NoteKind::Undoes { run: target.clone(), began: began.clone() }),
             severity: Severity::Info,
@@ -836,6 +868,7 @@ impl<'l> Selection<'l> {
             ),
             hint: None,
         };
+
         Report {
             report_version: REPORT_VERSION,
             run,
@@ -872,6 +905,7 @@ fn is_undone(logs: &[StoredLog], log: &StoredLog) -> bool {
 fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> ResourceReport {
     /// Maximum number of reasons in the title.
     const MAX_REASONS_IN_TITLE: usize = 3;
+
     let made: Vec<&UndoStep> = steps.iter().copied().filter(|step| step.is_change()).collect();
     let change = |step: &&UndoStep| {
         let after = if step.effect == StepEffect::Run {
@@ -892,6 +926,7 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
             diff: step.diff.clone(),
         }
     };
+
     let reason = |step: &&UndoStep| match &step.effect {
         StepEffect::Keep(reason) if step.subject.is_empty() => {
             Some(format!("{reason}, which cannot be undone"))
@@ -908,6 +943,7 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
     );
     let returned = made.iter().flat_map(|step| step.returned_access.iter().flatten());
     log.extend(returned.map(|right| format!("warning: {right} is valid again")));
+
     let has_only = |effect: StepEffect| made.iter().all(|step| step.effect == effect);
     ResourceReport {
         outcome: match mode {
@@ -960,10 +996,12 @@ fn prune_images(
             .map(|log| std::fs::read_to_string(log.directory.join("log")))
             .collect::<Vec<_>>()
     });
+
     let mut images = earlier.clone();
     context.node.prune_images(&mut images, |id| {
         texts.iter().any(|text| text.as_ref().map_or(true, |text| text.contains(id)))
     });
+
     if images != earlier {
         runtime_state::undo_logs::write_json(&path, &images)?;
     }

@@ -71,10 +71,12 @@ impl ResourceTurn<'_> {
         if conclusion.ending.failure().is_some() || owed.is_empty() {
             return Ok(conclusion);
         }
+
         if is_handled {
             self.note_refresh(&owed, RefreshEnding::Handled);
             return Ok(conclusion);
         }
+
         context.staging_name = None;
         let of_refresh = self.refresh_after_change(attempt, owed, context).await?;
         Ok(of_refresh.map_or(conclusion, Conclusion::from))

@@ -142,6 +142,7 @@ pub(super) fn identify(sighting: Sighting) -> Identity {
         let is_free = action == Some(Action::Create) || is_same_object || adopts;
         return if is_free { Identity::Moved } else { Identity::PlaceTaken };
     }
+
     if !sighting.is_other {
         return Identity::Recorded;
     }

@@ -61,6 +61,7 @@ impl ResourceTurn<'_> {
         if self.would_misdirect_credentials() {
             return Ok(RecordedObject::Unknown);
         }
+
         let prior = PriorState {
             inputs: self.with_current_credentials(prior.inputs),
             observed: None,
@@ -71,6 +72,7 @@ impl ResourceTurn<'_> {
         } else {
             self.read_recorded(&prior).await
         };
+
         Ok(
             match read.map_err(|error| {
                 verdict::of_error(
@@ -201,6 +203,7 @@ impl ResourceTurn<'_> {
             None if self.selectors().stable_id.is_none() => self.recorded = None,
             _ => {}
         }
+
         Ok(())
     }
 
@@ -286,6 +289,7 @@ impl ResourceTurn<'_> {
                 .log
                 .push("warning: another object has taken the place of the recorded one; it has the declared attributes, as far as they can be read".to_owned());
         }
+
         if self.is_displaced() {
             self.report
                 .log
@@ -312,6 +316,7 @@ impl ResourceTurn<'_> {
         if before.is_none() || before == outputs.and_then(|outputs| self.stable_id_in(outputs)) {
             return Ok(());
         }
+
         let message = format!(
             "an update must not change the stable id `{}`",
             self.selectors().stable_id.as_deref().unwrap_or_default()

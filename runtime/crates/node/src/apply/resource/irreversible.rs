@@ -16,6 +16,7 @@ impl ResourceTurn<'_> {
             .programs
             .iter()
             .filter(|program| program.changes && !(is_builtin && is_reversible(&program.line)));
+
         // A declared type says by itself which change it cannot undo.
         let module = self.resolved.module();
         let has_undo = (module.is_declared()
@@ -27,9 +28,11 @@ impl ResourceTurn<'_> {
                 program.line.first()?.as_ref()?
             ));
         }
+
         if self.resolved.module().description().holds_data && needed.action == Action::Create {
             return Some("it holds data, which an undo keeps".to_owned());
         }
+
         // Such a type names its programs in its requests, not in each desired state.
         let capabilities = &self.resolved.module().description().capabilities;
         if !has_undo
@@ -39,6 +42,7 @@ impl ResourceTurn<'_> {
         {
             return Some(format!("nothing records what `{}` changes", request.scope));
         }
+
         needed.irreversible.clone()
     }
 }

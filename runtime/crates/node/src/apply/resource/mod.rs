@@ -58,6 +58,7 @@ pub(super) async fn process(
     resolved: &Arc<ResolvedResource>,
 ) -> Result<TurnResult, JournalError> {
     let started = Instant::now();
+
     if let Some(ending) = super::rehearsal::decided_ending(resolved) {
         return Ok(ending.into_report(resolved.id().clone()).into());
     }
@@ -76,6 +77,7 @@ pub(super) async fn process(
             run.postponed_validations.lock().unwrap_or_else(PoisonError::into_inner);
         postponed.insert(resolved.id().clone(), (Arc::clone(resolved), validation));
     }
+
     health::check_resource(run, resolved.health(), None, &mut turn.report);
     super::rehearsal::excuse_failure(resolved, &mut turn.report);
 
@@ -100,6 +102,7 @@ pub(super) async fn process_deferred(
     deferred: &DeferredResource,
 ) -> Result<TurnResult, JournalError> {
     let started = Instant::now();
+
     // An unsettled change blocks the resource, regardless of its new desired state.
     let resolved = match run.rows[deferred.index].unresolved_report(&deferred.id) {
         Some(report) => Err(report),
@@ -112,6 +115,7 @@ pub(super) async fn process_deferred(
         }
         Err(report) => (*report).into(),
     };
+
     ended.report.duration_us = elapsed_microseconds(started);
     Ok(ended)
 }
@@ -125,10 +129,12 @@ pub(super) async fn check_again(
 ) {
     for resolved in earlier.iter().filter(|resolved| !resolved.is_removal()) {
         let turn = ResourceTurn::new(run, resolved, Instant::now());
+
         let Ok(mut attempt) = turn.attempt().await else { continue };
         // This run has just set them.
         attempt.host().has_new_secrets = false;
         let reason = turn.check_context();
+
         if let Ok(CheckResult::NeedsApply(_)) = attempt.check(&resolved.desired, &reason).await {
             let reason = format!(
                 "`{}` no longer holds: the resources that edit this file contradict each other",
@@ -259,6 +265,7 @@ impl<'a> ResourceTurn<'a> {
         if self.run.health_only {
             return Ok(Ending::Unchanged.into());
         }
+
         self.report.limits = Some(self.resolved.reported_limits());
         if let Some(why) = &self.row.incompatibility {
             return Ok(self.check_refusal(why.clone(), None).into());
@@ -279,12 +286,14 @@ impl<'a> ResourceTurn<'a> {
 
         // After the deletion, nothing tells the id and the home of the account.
         let departing_user = self.departing_user();
+
         self.run.traces.module_starts();
         let conclusion = loop {
             if let AfterCheck::End(conclusion) = self.call_module().await? {
                 break conclusion;
             }
         };
+
         self.drop_repeated_warnings();
         let conclusion = self.finish_deletion(conclusion, departing_user);
         self.run.traces.module_ended();
@@ -322,6 +331,7 @@ impl<'a> ResourceTurn<'a> {
             self.note_written_files(false);
             return Ok(after);
         };
+
         let doubts = Doubts {
             earlier_change: if self.run.mode == RunMode::Noop { earlier_change } else { None },
             missing_answer: attempt.host().missing_answer.take(),
@@ -331,6 +341,7 @@ impl<'a> ResourceTurn<'a> {
         if is_open {
             self.expect_any_change();
         }
+
         self.note_written_files(is_open && is_copy);
         Ok(Conclusion { ending: decide::with_doubts(ending, doubts), has_obstacle }.into())
     }
@@ -439,6 +450,7 @@ impl<'a> ResourceTurn<'a> {
                 verdict: self.failed_call(ReportedPhase::Check, error, attempt),
             },
         };
+
         match decide::after_check(found, answer) {
             Next::End(conclusion) => Ok(conclusion.into()),
             Next::KeepInSync(reading) => Ok(self.in_sync(attempt, reading, context).await?.into()),
@@ -506,9 +518,11 @@ impl<'a> ResourceTurn<'a> {
 
         let stops = self.units_to_stop().into_iter().map(|unit| format!("stop and disable {unit}"));
         self.report.prerequisites.extend(stops);
+
         if let Some(action) = needed.prerequisite.clone() {
             return self.prerequisite(attempt, action, context, checked_at).await;
         }
+
         if self.run.mode == RunMode::Noop {
             self.report_planned_refresh(needed.handles_refresh);
             return Ok(Ending::Planned.into());
@@ -520,6 +534,7 @@ impl<'a> ResourceTurn<'a> {
         if let Some(Ok(validator)) = needed.validation.as_ref().map(validate::command) {
             attempt.host().record_validator(&validator);
         }
+
         Ok(self.change(attempt, context, needed.needs_reboot).await?.into())
     }
 
@@ -546,6 +561,7 @@ impl<'a> ResourceTurn<'a> {
             needed.planned.iter().map(|object| object.path.as_os_str().as_encoded_bytes());
         let files = self.written_files.iter().map(|path| path.0.as_slice()).chain(planned);
         let declared = self.recorded().and_then(|record| record.removal.access.as_deref());
+
         if revocations.note_rights_at_stake(node, self.resolved, needed, files, declared) {
             attempt.host().record_own_login();
         }
@@ -567,8 +583,10 @@ impl<'a> ResourceTurn<'a> {
             self.run.plans_reboot.store(true, std::sync::atomic::Ordering::Relaxed);
         }
         self.report.incomplete_preview.clone_from(&needed.incomplete_preview);
+
         self.report.irreversible =
             if self.run.mode == RunMode::Noop { self.irreversibility_reason(needed) } else { None };
+
         let with_diff = self.run.mode == RunMode::Noop || needed.action != Action::Create;
         let last_state = self.recorded().map_or("", |last| last.inputs.text());
         self.report.changes = needed
@@ -576,6 +594,7 @@ impl<'a> ResourceTurn<'a> {
             .iter()
             .map(|change| to_report_change(change, with_diff, last_state, attempt))
             .collect();
+
         self.written_files = needed
             .changes
             .iter()
@@ -593,7 +612,9 @@ impl<'a> ResourceTurn<'a> {
                 .filter(|claim| claim.domain == PATH && !claim.key.0.ends_with(b"/**"));
             self.written_files.extend(paths.map(|claim| claim.key.clone()));
         }
+
         self.warn_of_earlier_command();
+
         let desired = &self.resolved.desired_with_provider;
         let component = self.resolved.module().digest();
         let fingerprint = self.run.fingerprints.of(self.resolved);
@@ -621,11 +642,13 @@ impl<'a> ResourceTurn<'a> {
 
         let found = self.run.inspect_again(attempt, self.resolved, reason).await;
         self.started = attempt.started();
+
         let activity = denials::attempt_activity(attempt);
         let to_verdict = |refusal: Refusal| {
             let hint = refusal.hint();
             verdict::refusal(self.module(), ReportedPhase::Inspect, refusal.reason, hint, &activity)
         };
+
         let verdict = match found {
             Ok(_) if attempt.host().denied_change().is_some() => {
                 verdict::of_denial(self.module(), ReportedPhase::Inspect, &activity)
@@ -703,6 +726,7 @@ fn to_report_change(
     // Values from a file are as private as its difference.
     let is_hidden =
         change.content.is_some() && !diff.as_ref().is_some_and(|diff| diff.starts_with("@@"));
+
     Change {
         attribute: change.attribute.clone(),
         before: change.before.clone().filter(|before| !(is_hidden && before.is_object())),

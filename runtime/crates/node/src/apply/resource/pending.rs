@@ -27,6 +27,7 @@ pub(super) async fn compare_known_inputs(
     else {
         return ended;
     };
+
     let mut turn = ResourceTurn::new(run, &resolved, Instant::now());
     // A command must not get a value that nobody has declared, not even its guard.
     let has_query = resolved.resource().any_program_effect("query").is_some();
@@ -50,6 +51,7 @@ pub(super) async fn compare_known_inputs(
             ..turn.report
         };
     }
+
     ended
 }
 
@@ -69,6 +71,7 @@ impl ResourceTurn<'_> {
         let mut attempt = self.attempt().await.ok()?;
         let object = self.recorded_object(&mut attempt).await.ok()?;
         let result = attempt.check(&self.resolved.desired, &self.check_context()).await;
+
         match &result {
             _ if attempt.host().missing_answer.is_some() => return None,
             _ if denials::refuse_write_in_check(self.module(), &mut attempt).is_some() => {
@@ -91,10 +94,12 @@ impl ResourceTurn<'_> {
                 .cloned()
                 .collect::<Vec<_>>(),
         );
+
         let mut changes = std::mem::take(&mut self.report.changes);
         changes.retain(|change| !self.is_pending(change));
         // A difference of a file may contain an assumed value.
         changes.iter_mut().for_each(|change| change.diff = None);
+
         let is_certain =
             !changes.is_empty() || matches!(self.report.action, Action::Create | Action::Delete);
         self.report.changes = changes;

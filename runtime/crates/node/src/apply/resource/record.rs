@@ -99,6 +99,7 @@ impl ResourceTurn<'_> {
             command_effect: self.resolved.semantics().command_effect.clone(),
             ..Removal::default()
         };
+
         let earlier = self
             .recorded()
             .filter(|recorded| self.names_object_of(recorded))
@@ -120,7 +121,9 @@ impl ResourceTurn<'_> {
             .recorded()
             .map(|recorded| recorded.removal.former_addresses.clone())
             .unwrap_or_default();
+
         self.complete_user_record(&mut removal);
+
         // Otherwise a key that somebody has added for one night would outlive the hotfix.
         let is_of_hotfix = self.run.project.is_hotfix
             && (self.report.action != Action::Unchanged && !self.report.drift
@@ -140,6 +143,7 @@ impl ResourceTurn<'_> {
             removal.subscribers =
                 self.run.subscriptions.subscribers(self.resolved.id()).into_iter().collect();
         }
+
         removal
     }
 
@@ -161,6 +165,7 @@ impl ResourceTurn<'_> {
         if last == self.resolved.desired && !self.is_command() {
             return !self.is_absent();
         }
+
         let last = last.json();
         let desired = self.resolved.desired.json();
         let is_same = || {

@@ -59,6 +59,7 @@ impl ResourceTurn<'_> {
         }
 
         let owed = self.owed_refreshes().await?;
+
         if owed.is_empty() {
             return Ok(Ending::Unchanged);
         }
@@ -124,6 +125,7 @@ impl ResourceTurn<'_> {
         context.reason = Some(OperationReason::Refresh);
         context.changed = owed.iter().map(|owed| owed.because_of.clone()).collect();
         self.run.request_reboot(self.resolved, false);
+
         let token = self.run.journal().intend(self.new_intent(IntentOperation::Refresh)).await?;
         context.staging_name = Some(token.staging_name().to_string());
         open_gate(attempt.host(), &token);
@@ -139,6 +141,7 @@ impl ResourceTurn<'_> {
             let closes = owed.iter().map(|owed| (owed.obligation, closing)).collect();
             Settlement { ending, record, detail: None, closes }
         };
+
         match result {
             Ok(Some(Refreshed { unchanged, output, outputs, observed })) => {
                 let (ending, of_intent) = self.note_success(unchanged);
@@ -186,6 +189,7 @@ impl ResourceTurn<'_> {
             CheckResult::InSync(reading) => reading,
             _ => InSyncReading::default(),
         };
+
         let outputs = reading.outputs.or(outputs);
         Ok(Some(Refreshed { unchanged, output, outputs, observed: reading.observed }))
     }

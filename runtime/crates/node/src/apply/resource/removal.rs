@@ -84,6 +84,7 @@ impl ResourceTurn<'_> {
     /// Completes the record of a user. Its home is not among the paths that a deletion removes.
     pub(super) fn complete_user_record(&self, removal: &mut Removal) {
         let Some(account) = self.account() else { return };
+
         let earlier = if self.report.action != Action::Create {
             self.recorded().map(|recorded| &recorded.removal)
         } else {
@@ -93,6 +94,7 @@ impl ResourceTurn<'_> {
         removal.earlier_group =
             earlier.map_or(self.created.earlier_group, |earlier| earlier.earlier_group);
         removal.created_paths.clear();
+
         let changes_id = self
             .report
             .changes
@@ -233,6 +235,7 @@ impl ResourceTurn<'_> {
             .resolved
             .claims()
             .all(|claim| claim.domain == PATH && claim.qualifier != REST_QUALIFIER);
+
         let mut pending: Vec<Vec<u8>> = self
             .resolved
             .claims()
@@ -242,6 +245,7 @@ impl ResourceTurn<'_> {
         let unmounts = self.resolved.semantics().needs.contains(&Facility::Mounts);
         let affected = self.resolved.resource().affected_paths.iter().map(|path| path.0.clone());
         pending.extend(affected.filter(|path| unmounts && retirement.is_tmpfs(path)));
+
         while let Some(directory) = pending.pop() {
             for entry in retirement.entries(&directory) {
                 // In an apply, those resources have had their turn. Only empty directories are left
@@ -268,6 +272,7 @@ impl ResourceTurn<'_> {
         if !self.may_stop_units() {
             return Vec::new();
         }
+
         let created =
             self.recorded().into_iter().flat_map(|recorded| &recorded.removal.created_paths);
         let whole = self
@@ -300,6 +305,7 @@ impl ResourceTurn<'_> {
         let paths = self.resolved.claims().filter(|claim| claim.domain == PATH);
         let directories: Vec<Vec<u8>> =
             paths.map(|claim| [claim.key.0.as_slice(), b"/"].concat()).collect();
+
         // In reverse order, so that each directory comes after those in it.
         let inner = self
             .run
@@ -422,6 +428,7 @@ impl ResourceTurn<'_> {
         if self.is_command() {
             return None;
         }
+
         // Sensitive values are not recorded, so an object with such values cannot be compared.
         // Credentials are not part of it.
         let has_only_credentials = !self.resolved.secrets.is_empty()
@@ -448,11 +455,13 @@ impl ResourceTurn<'_> {
             state.as_object_mut()?.retain(|_, value| !has_slot(value));
             last = canonical_json(&state).ok()?;
         }
+
         let mut attempt = self.attempt().await.ok()?;
         let object = self.recorded_object(&mut attempt).await;
         let mut context = self.check_context();
         context.precedes_removal = true;
         let found = attempt.check(&last, &context).await;
+
         match (object.map(|object| self.finds_other_object(&object, &found)), found) {
             (Err(verdict), _) => Some(verdict.failure.message),
             (Ok(true), _) => Some(other_object_reason(self.selectors())),

@@ -40,6 +40,7 @@ impl ResourceTurn<'_> {
             Ok(CheckResult::NeedsApply(needed)) => Some(needed),
             _ => return Ok(None),
         };
+
         self.found_id = self.id_found_by(result);
         let action = needed.map_or(Action::Unchanged, |needed| needed.action);
 
@@ -89,6 +90,7 @@ impl ResourceTurn<'_> {
                 is_foreign,
             )?;
         }
+
         if !self.follows_rules() || !matches!(action, Action::Unchanged | Action::Update) {
             return Ok(None);
         }
@@ -106,6 +108,7 @@ impl ResourceTurn<'_> {
     ) -> Result<Vec<Change>, FailureVerdict> {
         // The record of another object says nothing about this one.
         let prior = if self.own_record().is_some() { self.prior() } else { None };
+
         let recorded = prior.as_ref().map(|prior| prior.inputs.json());
         let found = |name: &str| {
             needed?.changes.iter().find(|change| change.attribute == name)?.before.as_ref()
@@ -114,6 +117,7 @@ impl ResourceTurn<'_> {
         let mut changes = comparison
             .replacing(recorded.as_ref(), &self.resolved.desired.json(), found)
             .map_err(|error| self.rule_failure(&error))?;
+
         let desired = self.resolved.desired.json();
         let observed = match result {
             Ok(CheckResult::InSync(reading)) => reading.observed.as_ref(),
@@ -121,6 +125,7 @@ impl ResourceTurn<'_> {
         };
         let observed = observed.map(CanonicalJson::json).unwrap_or_default();
         changes.retain(|change| !comparison.is_as_declared(&change.attribute, &observed, &desired));
+
         if let (false, None, Some(recorded)) =
             (changes.is_empty(), &self.selectors().stable_id, &recorded)
         {
@@ -135,6 +140,7 @@ impl ResourceTurn<'_> {
                 ));
             }
         }
+
         if let (Some(recorded), RecordedObject::Same(observed)) =
             (prior.and_then(|prior| prior.outputs), object)
         {
@@ -145,6 +151,7 @@ impl ResourceTurn<'_> {
             );
         }
         changes.retain(|change| !self.is_pending(change));
+
         if changes.is_empty() && recorded.is_some() {
             // The manifest asks for no replacement, but the object cannot get back to it in place.
             let impossible = comparison.replacing(None, &desired, found);
@@ -159,6 +166,7 @@ impl ResourceTurn<'_> {
                 ));
             }
         }
+
         Ok(changes)
     }
 
@@ -199,10 +207,12 @@ impl ResourceTurn<'_> {
             .map(|prior| prior.inputs.json())
             .filter(|last| last["ensure"] != ABSENT);
         let Some(last) = last else { return Ok((Vec::new(), false)) };
+
         let mut changes = StateComparison(self.resolved.module())
             .relocating(&last, &self.resolved.desired.json())
             .map_err(|error| self.rule_failure(&error))?;
         changes.retain(|change| !self.is_pending(change));
+
         let removal = if changes.is_empty() {
             None
         } else {
@@ -225,6 +235,7 @@ impl ResourceTurn<'_> {
             );
             changes.clear();
         }
+
         Ok((changes, left.is_empty()))
     }
 
@@ -280,6 +291,7 @@ impl ResourceTurn<'_> {
                 hint,
             ));
         }
+
         let removal = match recorded.cloned() {
             Some(recorded) => self.resolved.removal(&recorded),
             None => {
@@ -290,6 +302,7 @@ impl ResourceTurn<'_> {
         let hint = "delete or rename the object by hand, and apply again";
         let removal =
             removal.map_err(|why| self.replacement_refusal(&self.report.changes, &why, hint))?;
+
         if removal.claims().any(|claim| {
             self.run
                 .claims_of_others
@@ -302,6 +315,7 @@ impl ResourceTurn<'_> {
                 "`runtime why` names it",
             ));
         }
+
         self.approval_refusal().map_or(Ok(removal), Err)
     }
 
@@ -319,6 +333,7 @@ impl ResourceTurn<'_> {
             Ok(CheckResult::InSync(reading)) => (reading.validation.as_ref(), &[][..]),
             _ => (None, &[][..]),
         };
+
         // The old object must still be there if the new one is not valid.
         let removal = self.plan_replacement(replacement).and_then(|removal| {
             validation
@@ -329,6 +344,7 @@ impl ResourceTurn<'_> {
             Ok(removal) => removal,
             Err(verdict) => return Ok(verdict.into()),
         };
+
         if self.run.mode == RunMode::Noop {
             self.report_planned_refresh(false);
             return Ok(Ending::Planned.into());
@@ -342,6 +358,7 @@ impl ResourceTurn<'_> {
         };
         let ending = Box::pin(deletion.converge()).await?.ending;
         self.report.log.extend(deletion.report.log);
+
         if !matches!(ending, Ending::Changed | Ending::Unchanged) {
             return Ok(ending.into());
         }

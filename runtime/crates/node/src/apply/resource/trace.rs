@@ -60,6 +60,7 @@ impl ResourceTurn<'_> {
         let Some(trace) = repeated_check(self.run, self.resolved, self.started) else {
             return Ok(false);
         };
+
         let is_owed = match self.run.mode {
             RunMode::Noop => {
                 !self.run.subscriptions.planned_refresh_sources(self.resolved.id()).is_empty()
@@ -77,6 +78,7 @@ impl ResourceTurn<'_> {
             refreshable: trace.refreshable,
             validation: None,
         })?;
+
         if self.run.mode == RunMode::Apply {
             self.run.traces.add(self.resolved.id(), &trace);
         }
@@ -113,10 +115,12 @@ impl ResourceTurn<'_> {
         let (Ok(CheckResult::InSync(reading)), Some(recorded)) = (result, recorded) else {
             return false;
         };
+
         let has_outputs = reading.outputs.is_none() || reading.outputs == recorded.outputs;
         let is_kept = is_as_recorded(self.run, self.resolved, recorded)
             && has_outputs
             && reading.observed == recorded.observed;
+
         if is_kept {
             let trace = CheckTrace {
                 arguments: self.run.traces.arguments_digest(recorded, remaining_ms),

@@ -32,6 +32,7 @@ impl ResourceTurn<'_> {
         let preview = &self.run.preview;
         let host = attempt.host();
         let (objects, unknown) = preview.objects_of(|other| other != id);
+
         let mut validate = |mut objects: Vec<PlannedObject>| {
             let mut room = preview::MAX_TOTAL_CONTENT_BYTES;
             let own =
@@ -44,6 +45,7 @@ impl ResourceTurn<'_> {
             objects.extend(own);
             host.validate(&command(validation)?, objects)
         };
+
         let is_plan = self.run.mode == RunMode::Noop;
         let (ready, _) =
             preview.objects_of(|other| other != id && preview.awaited_by(other).is_empty());
@@ -54,6 +56,7 @@ impl ResourceTurn<'_> {
             result => result,
         };
         let awaited = preview.awaited_by(id);
+
         match result {
             Ok(ValidatorResult { ended: ProcessStatus::Exited(0), .. }) => {
                 if is_plan && !unknown.is_empty() {
