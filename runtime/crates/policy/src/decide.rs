@@ -102,6 +102,7 @@ impl RequiredAccess {
             semantics.capabilities.iter().any(|name| name.strip_prefix("files.") == Some(flag))
         };
         let flags = FILE_FLAGS.into_iter().filter(is_listed).map(Self::Flag);
+
         // The key of a shared action has the form `systemd.daemon_reload.v1`.
         let is_requested = |verb: &str| {
             semantics
@@ -115,6 +116,7 @@ impl RequiredAccess {
         let actions = actions
             .filter(move |(_, verb)| is_requested(verb))
             .map(|(interface, verb)| Self::Maintenance { interface, verb });
+
         let has_checks = semantics.capabilities.iter().any(|name| name == "processes.check");
         let programs = semantics.programs.iter().flat_map(move |program| {
             let verbs: &[&str] = match (program.changes, has_checks) {
@@ -124,6 +126,7 @@ impl RequiredAccess {
             };
             verbs.iter().map(|verb| Self::of_program(program, verb))
         });
+
         programs.chain(flags).chain(actions).chain(semantics.uses.iter().flat_map(Self::of_effect))
     }
 
@@ -142,9 +145,11 @@ impl RequiredAccess {
         } = program;
         let variables =
             environment.iter().cloned().map(|(name, value)| EnvironmentVariable { name, value });
+
         // The run usually belongs to root.
         let is_other = |account: &String| !matches!(account.as_str(), "root" | "0");
         let user = user.clone().filter(is_other);
+
         let inputs = ProgramInputs {
             environment: variables.filter(|variable| !variable.is_harmless()).collect(),
             directory: directory.clone().filter(|path| path != "/"),
@@ -302,11 +307,13 @@ impl Policy {
         let rules = self.modules.iter().filter(|rule| !is_used(rule));
         let rules = rules
             .map(|rule| UnusedRule { line: rule.line, rule: format!("module \"{}\"", rule.name) });
+
         let is_in_bundle =
             |digest: &ComponentDigest| modules.iter().any(|(_, other)| other == digest);
         let digests = self.other_versions.iter().filter(|(digest, _)| !is_in_bundle(digest));
         let digests = digests
             .map(|(digest, line)| UnusedRule { line: *line, rule: format!("builtins: {digest}") });
+
         let mut unused: Vec<_> = rules.chain(digests).collect();
         unused.sort_by_key(|unused| unused.line);
         unused
@@ -314,6 +321,7 @@ impl Policy {
 
     pub(super) fn grant(&self, module: &ModuleIdentity<'_>) -> Result<(Grant, String), Refusal> {
         self.check_denied(module)?;
+
         let rules = self.rules(module);
         let is_open = self.is_open(module);
         let mut by = match module.builtin {
@@ -322,6 +330,7 @@ impl Policy {
             None if rules.is_empty() => return Err(self.missing_rule_refusal(module)),
             None => String::new(),
         };
+
         let mut grant = Grant::requested(module.builtin.is_some());
         grant.signer = module.signer.map(ToString::to_string);
         grant.files = self.file_grant(grant.files, is_open, &rules);
@@ -331,10 +340,12 @@ impl Policy {
         if !grant.builtin {
             grant.objects.rules.retain(|rule| !rule.domain.interface().is_for_builtins());
         }
+
         grant.accounts &= rules.iter().all(|rule| rule.accounts != Some(false));
         grant.facts &= rules.iter().all(|rule| rule.facts != Some(false));
         grant.limits = lowest_limits(&rules);
         crate::old_rules::extend(module.name, &rules, &mut grant);
+
         for rule in rules {
             let comma = if by.is_empty() { "" } else { ", " };
             by += &format!("{comma}`module`, line {}", rule.line);
@@ -435,6 +446,7 @@ impl Policy {
         let lists_paths =
             rules.iter().any(|rule| rule.files.read.is_some() || rule.files.write.is_some());
         let everything = is_open && !lists_paths;
+
         let paths = |of: fn(&ModuleRule) -> &Option<Vec<PathPattern>>| {
             rules.iter().filter_map(|rule| of(rule).as_ref()).flatten().cloned().collect()
         };
@@ -442,6 +454,7 @@ impl Policy {
             let any_rule_sets = |value| rules.iter().any(|rule| of(rule) == Some(value));
             !any_rule_sets(false) && (everything || any_rule_sets(true))
         };
+
         let denied = rules.iter().flat_map(|rule| &rule.files.deny).chain(&self.deny.files);
         FileGrant {
             read: if everything { requested.read } else { paths(|rule| &rule.files.read) },
@@ -474,6 +487,7 @@ impl Policy {
             grant.is_without_policy = !self.is_from_file;
             grant.everything = HostInterface::ALL.into_iter().filter(is_unmentioned).collect();
         }
+
         for rule in rules.iter().map(|rule| &rule.objects) {
             grant.rules.extend(rule.rules.iter().cloned());
             grant.maintenance.extend(&rule.maintenance);
@@ -484,6 +498,7 @@ impl Policy {
                 grant.requests.entry(verb).or_default().extend(requests.iter().cloned());
             }
         }
+
         let any_rule_sets =
             |value| rules.iter().any(|rule| rule.objects.unconfined_queries == Some(value));
         grant.unconfined_queries = any_rule_sets(true) && !any_rule_sets(false);
@@ -494,6 +509,7 @@ impl Policy {
         if let Some(refusal) = refuse_ungrantable(module.name, module.required) {
             return refusal;
         }
+
         let by_signer =
             self.modules.iter().find(|rule| rule.name == *module.name && rule.signer.is_some());
         if let Some(rule) = by_signer {
@@ -506,12 +522,14 @@ impl Policy {
             );
             return Refusal { reason, rule: None };
         }
+
         if let Some(ours) = self.builtins.named(module.name.as_str()) {
             return builtin_name_refusal(module, ours.digest);
         }
         if let Some(refusal) = refuse_write_and_run(module.name, &Grant::none(), module.required) {
             return refusal;
         }
+
         let same_name = self.modules.iter().find(|rule| rule.name == *module.name);
         let same_digest = self.modules.iter().find(|rule| rule.digest == Some(module.digest));
         let more = match (same_name, same_digest) {
@@ -531,12 +549,14 @@ impl Policy {
         };
         let reason =
             format!("no policy rule allows the module `{}` ({}){more}", module.name, module.digest);
+
         // Effects name only the server, and not the commands or requests.
         let names_server = |access: &RequiredAccess| matches!(access, RequiredAccess::Object { domain, verb, .. } if *domain == Domain::Http || *verb == CONNECT);
         if module.required.iter().any(names_server) {
             let reason = format!("{reason}; `runtime module inspect FILE` prints its rule");
             return Refusal { reason, rule: None };
         }
+
         Refusal {
             reason,
             rule: Some(rule_that_would_allow(module.name, Some(module.digest), module.required)),
@@ -577,6 +597,7 @@ pub fn refuse_outside_grant(
     if let Some(refusal) = refuse_ungrantable(name, required) {
         return Some(refusal);
     }
+
     if !grant.builtin
         && let Some(access) = required.iter().find(|access| access.is_for_builtins())
     {
@@ -586,6 +607,7 @@ pub fn refuse_outside_grant(
         );
         return Some(Refusal { reason, rule: None });
     }
+
     if let Some((access, pattern)) =
         required.iter().find_map(|access| Some((access, matching_deny_pattern(grant, access)?)))
     {
@@ -596,14 +618,17 @@ pub fn refuse_outside_grant(
         );
         return Some(Refusal { reason, rule: None });
     }
+
     let missing: BTreeSet<RequiredAccess> =
         required.iter().filter(|access| !is_granted(grant, access)).cloned().collect();
     let mut certain = missing.iter().filter(|access| access.is_certain());
     let first = certain.next()?;
     let more = certain.count();
+
     if let Some(refusal) = refuse_write_and_run(name, grant, &missing) {
         return Some(refusal);
     }
+
     let and_more = if more > 0 { format!(" and {more} more") } else { String::new() };
     let input =
         missing_input(grant, first).map_or_else(String::new, |input| format!(" with {input}"));
@@ -688,6 +713,7 @@ fn builtin_name_refusal(module: &ModuleIdentity<'_>, ours: ComponentDigest) -> R
         "the module `{}` ({}) differs from the built-in module of the same name ({ours})",
         module.name, module.digest
     );
+
     let own_rule = match refuse_write_and_run(module.name, &Grant::none(), module.required) {
         Some(refusal) => format!("# {refusal}."),
         None => format!(
@@ -696,6 +722,7 @@ fn builtin_name_refusal(module: &ModuleIdentity<'_>, ours: ComponentDigest) -> R
             rule_that_would_allow(module.name, Some(module.digest), module.required)
         ),
     };
+
     let rule = format!(
         "{own_rule}\n# If it is built into another version of this program, add this instead:\n\
          # builtins {{ digests = [\"{}\"] }}",

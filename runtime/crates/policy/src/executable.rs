@@ -49,6 +49,7 @@ pub(super) fn problems(policy: &Policy) -> Vec<PolicyProblem> {
         };
         let denied = policy.modules.iter().filter(is_same).flat_map(|rule| &rule.files.deny);
         let deny: Vec<&PathPattern> = denied.chain(&policy.deny.files).collect();
+
         let before: Vec<&ModuleRule> = policy.modules[..index].iter().filter(is_same).collect();
         let programs_so_far: Vec<NamePattern> =
             before.iter().chain([&rule]).flat_map(|rule| program_patterns(rule)).collect();
@@ -56,8 +57,10 @@ pub(super) fn problems(policy: &Policy) -> Vec<PolicyProblem> {
             before.iter().flat_map(|rule| write_patterns(rule)).collect();
         let (own_writes, own_programs): (Vec<_>, Vec<_>) =
             (write_patterns(rule).collect(), program_patterns(rule).collect());
+
         let conflict = first_conflict(&own_writes, &programs_so_far, &deny)
             .or_else(|| first_conflict(&writes_before, &own_programs, &deny))?;
+
         let message = format!(
             "`{}` cannot be allowed {}: both may be the same file",
             rule.name,
@@ -70,6 +73,7 @@ pub(super) fn problems(policy: &Policy) -> Vec<PolicyProblem> {
             hint: Some(WRITE_RUN_HINT.to_owned()),
         })
     };
+
     rules.filter_map(problem).collect()
 }
 
@@ -82,6 +86,7 @@ pub(super) fn write_run_conflict(
     if grant.builtin {
         return None;
     }
+
     let (mut new_writes, mut new_programs): (Vec<PathPattern>, Vec<NamePattern>) =
         (Vec::new(), Vec::new());
     for access in missing {
@@ -102,6 +107,7 @@ pub(super) fn write_run_conflict(
             _ => {}
         }
     }
+
     let granted = files_run(&grant.objects.commands);
     let writes: Vec<&PathPattern> = new_writes.iter().chain(&grant.files.write).collect();
     let programs: Vec<NamePattern> = new_programs.into_iter().chain(granted).collect();

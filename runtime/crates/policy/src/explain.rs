@@ -26,6 +26,7 @@ impl Policy {
             }
         };
         let mut parts = vec![format!("{head} may do only what is listed.\n")];
+
         let modules: BTreeSet<_> = self
             .modules
             .iter()
@@ -36,6 +37,7 @@ impl Policy {
                 .into_iter()
                 .map(|(name, digest, signer)| self.explain_module(name, digest, signer)),
         );
+
         parts.extend(self.explain_signers());
         parts.extend(self.secrets.iter().map(|rule| explain_secret(rule, self)));
         parts.extend(self.explain_other_versions());
@@ -60,6 +62,7 @@ impl Policy {
             .or_else(|| own.map(|builtin| builtin.digest))
             .unwrap_or_else(|| ComponentDigest::of(b""));
         let builtin = self.builtin_version(name, digest);
+
         let head = if builtin.is_some() {
             format!("`{name}` (built in)")
         } else if let Some(signer) = signer {
@@ -67,12 +70,14 @@ impl Policy {
         } else {
             format!("`{name}` ({digest})")
         };
+
         let signer = signer.and_then(|signer| self.module_key(signer));
         let identity = ModuleIdentity { name, digest, builtin, signer, required: &BTreeSet::new() };
         let lists_paths = self
             .rules(&identity)
             .iter()
             .any(|rule| rule.files.read.is_some() || rule.files.write.is_some());
+
         let mut sentences = match self.grant(&identity) {
             Ok((grant, _)) => self.describe_grant(&grant, self.is_open(&identity) && !lists_paths),
             Err(_) => vec!["must not run".to_owned()],
@@ -83,12 +88,14 @@ impl Policy {
                     .to_owned(),
             );
         }
+
         let grant = self.grant(&identity).ok().map(|(grant, _)| grant);
         sentences.extend(grant.as_ref().and_then(|grant| crate::old_rules::advice(name, grant)));
         let reach = grant.as_ref().map(|grant| Reach::in_policy(self, grant));
         if signer.is_some() && reach.as_ref().is_some_and(|reach| !reach.is_contained()) {
             sentences.push("warning: each later version from this signer has the same reach; `digest` allows only one version".to_owned());
         }
+
         let reach = reach.map(|reach| format!("  reach: {reach}\n"));
         format!("{head}\n{}{}", reach.unwrap_or_default(), format_sentences(&sentences))
     }
@@ -112,6 +119,7 @@ impl Policy {
     fn explain_denials(&self) -> Option<String> {
         let deny = &self.deny;
         let mut sentences = Vec::new();
+
         if !deny.files.is_empty() {
             sentences.push(format!("reading or changing {}", quoted_list(&deny.files)));
         }
@@ -127,6 +135,7 @@ impl Policy {
         }
         sentences
             .extend(deny.signers.keys().map(|key| format!("all that the key {key} has signed")));
+
         (!sentences.is_empty())
             .then(|| format!("Denied to all modules\n{}", format_sentences(&sentences)))
     }
@@ -175,6 +184,7 @@ fn describe_objects(grant: &Grant) -> Vec<String> {
             quoted_list(&rule.names)
         ));
     }
+
     for (verb, commands) in &objects.commands {
         let verb = match *verb {
             "query" => "may run in a private copy of the node, also in a plan:",
@@ -188,6 +198,7 @@ fn describe_objects(grant: &Grant) -> Vec<String> {
             format!("{verb} {}{}", format_command(command), describe_inputs(command.inputs()))
         }));
     }
+
     for (verb, requests) in &objects.requests {
         let when = if *verb == "read" { ", also in a plan" } else { "" };
         sentences.extend(
@@ -196,16 +207,19 @@ fn describe_objects(grant: &Grant) -> Vec<String> {
                 .map(|request| format!("may send `{}`{when}", escape(&request.to_string()))),
         );
     }
+
     sentences.extend(objects.maintenance.iter().map(|(_, verb)| format!("may {verb}")));
     if objects.unconfined_queries {
         sentences.push("may run queries outside the sandbox, if the node has none".to_owned());
     }
+
     if let Some(memory) = grant.limits.memory {
         sentences.push(format!("may use {} KiB of memory", memory >> 10));
     }
     if let Some(deadline) = grant.limits.deadline {
         sentences.push(format!("may take {} s for a resource", deadline.as_secs_f64()));
     }
+
     sentences
 }
 
@@ -218,6 +232,7 @@ fn describe_files(files: &FileGrant, has_all_files: bool) -> Vec<String> {
     if files.write.is_empty() {
         return sentences;
     }
+
     let flags = [
         (files.chown, "give files to other users"),
         (files.setuid, "set the set-user-ID bit"),
@@ -237,6 +252,7 @@ fn describe_files(files: &FileGrant, has_all_files: bool) -> Vec<String> {
             sentences.push(format!("{what} {}", whats.join(", ")));
         }
     }
+
     sentences
 }
 
@@ -246,6 +262,7 @@ fn explain_secret(rule: &SecretRule, policy: &Policy) -> String {
         "may be used by the manifest {owners} in {} resources",
         quoted_list(&rule.modules)
     )];
+
     if !rule.bundles.is_empty() {
         sentences.push(format!("only in the bundle {}", quoted_list(&rule.bundles)));
     }
@@ -258,6 +275,7 @@ fn explain_secret(rule: &SecretRule, policy: &Policy) -> String {
     if !rule.accounts.is_empty() {
         sentences.push(format!("only in files of root or {}", quoted_list(&rule.accounts)));
     }
+
     let may_be_foreign = |name: &TypeName| {
         policy.builtins.named(name.as_str()).is_none()
             || policy.modules.iter().any(|rule| rule.name == *name && policy.is_foreign(rule))
@@ -266,6 +284,7 @@ fn explain_secret(rule: &SecretRule, policy: &Policy) -> String {
         sentences
             .push("not by modules that are not built in, because the rule has no `as`".to_owned());
     }
+
     sentences.extend(rule.forms.iter().flatten().map(|form| match form {
         SecretForm::Plain => "as it is: the module can learn this secret".to_owned(),
         SecretForm::Hash(_) => {
@@ -273,6 +292,7 @@ fn explain_secret(rule: &SecretRule, policy: &Policy) -> String {
         }
         SecretForm::Header { origin, name } => format!("in the header `{name}` to `{origin}`"),
     }));
+
     format!("The secret `{}`\n{}", rule.name, format_sentences(&sentences))
 }
 
@@ -300,6 +320,7 @@ fn describe_inputs(inputs: &InputGrant) -> String {
     if inputs.stdin {
         with.push("standard input".to_owned());
     }
+
     let users = if inputs.users.is_empty() {
         String::new()
     } else if inputs.users.iter().any(|user| user.as_str() == "*") {
@@ -307,6 +328,7 @@ fn describe_inputs(inputs: &InputGrant) -> String {
     } else {
         format!(", only as the user {}", quoted_list(&inputs.users))
     };
+
     if with.is_empty() { users } else { format!("{users}, also with {}", with.join(", ")) }
 }
 

@@ -34,6 +34,7 @@ impl Policy {
             );
             return Some(Refusal { reason, rule: None });
         }
+
         let line: Vec<Option<&str>> =
             health.command.iter().map(|word| Some(word.as_str())).collect();
         let granted = self
@@ -43,6 +44,7 @@ impl Policy {
         if granted {
             return None;
         }
+
         let words: Vec<Option<String>> = health.command.iter().cloned().map(Some).collect();
         let rule = Some(format!("health {{\n  run = [{}]\n}}", command_line(&words)));
         Some(Refusal {

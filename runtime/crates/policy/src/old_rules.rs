@@ -68,12 +68,14 @@ pub(super) fn extend(name: &TypeName, rules: &[&ModuleRule], grant: &mut Grant) 
         grant.objects.everything.remove(&HostInterface::Processes);
         return;
     }
+
     if let Some(Successor { interfaces, files, .. }) = successor(name, grant) {
         grant.objects.everything.extend(*interfaces);
         grant.files.read.extend(files.iter().flat_map(|pattern| pattern.parse()));
         grant.files.write.extend(files.iter().flat_map(|pattern| pattern.parse()));
         grant.files.code |= !files.is_empty();
     }
+
     // `compose` has read its files with a shell script.
     if grant.builtin
         && name.as_str() == "compose"
@@ -82,6 +84,7 @@ pub(super) fn extend(name: &TypeName, rules: &[&ModuleRule], grant: &mut Grant) 
     {
         queries.extend(host_access::ArgumentsPattern::parse(["/bin/cat", "/*"]));
     }
+
     let names: Vec<_> =
         user_units(name, grant).iter().flat_map(|pattern| pattern.parse()).collect();
     if !names.is_empty() {

@@ -80,6 +80,7 @@ pub fn parse(text: &str, builtins: Builtins) -> Result<Policy, Vec<PolicyProblem
         &builtins.iter().filter_map(|builtin| builtin.name.parse().ok()).collect();
     let source = &SourceText::new("policy", text.to_owned());
     let body = runtime_language::parse::body(source).map_err(|error| vec![to_problem(*error)])?;
+
     let mut parser = PolicyParser { reader: BlockReader { source, errors: Vec::new() }, reserved };
     let mut policy = Policy {
         is_from_file: true,
@@ -88,6 +89,7 @@ pub fn parse(text: &str, builtins: Builtins) -> Result<Policy, Vec<PolicyProblem
         unrestricted_builtins: Some(BTreeSet::new()),
         ..Policy::without_file(builtins)
     };
+
     for structure in &body {
         match structure {
             Structure::Block(block) => parser.rule(block, &mut policy),
@@ -99,6 +101,7 @@ pub fn parse(text: &str, builtins: Builtins) -> Result<Policy, Vec<PolicyProblem
             ),
         }
     }
+
     let mut problems: Vec<PolicyProblem> =
         parser.reader.errors.into_iter().map(to_problem).collect();
     problems.extend(signers::problems(&policy));
@@ -159,6 +162,7 @@ impl PolicyParser<'_> {
     fn module(&mut self, block: &Block, modules: &mut Vec<ModuleRule>) {
         let Some([label]) = self.reader.labels(block) else { return };
         let Some(name) = self.parse_or_report(label.as_str(), label.span()) else { return };
+
         let line = self.line(block.ident.span());
         let mut rule = ModuleRule {
             name,
@@ -171,6 +175,7 @@ impl PolicyParser<'_> {
             limits: LimitRule::default(),
             line,
         };
+
         for structure in &block.body {
             match structure {
                 Structure::Attribute(attribute) if attribute.has_key("digest") => {
@@ -190,6 +195,7 @@ impl PolicyParser<'_> {
                 Structure::Block(inner) => self.interface(inner, &mut rule),
             }
         }
+
         self.check_digest(block, &rule);
         modules.push(rule);
     }
@@ -273,6 +279,7 @@ impl PolicyParser<'_> {
 
     fn undo(&mut self, block: &Block, policy: &mut Policy) {
         self.reader.labels::<0>(block);
+
         let mut limits = policy.undo_limits();
         for attribute in self.attributes(block, &["runs", "size"]) {
             if attribute.has_key("runs") {
@@ -290,6 +297,7 @@ impl PolicyParser<'_> {
                     self.ok_or_report(units::parse_size(&text), span).unwrap_or(limits.bytes);
             }
         }
+
         if policy.undo.replace(limits).is_some() {
             self.report_problem(block.ident.span(), "duplicate rule `undo`", None);
         }
@@ -346,6 +354,7 @@ impl PolicyParser<'_> {
     fn secret(&mut self, block: &Block) -> Option<SecretRule> {
         let [label] = self.reader.labels(block)?;
         let name = self.parse_or_report(label.as_str(), label.span());
+
         let mut owners = BTreeSet::new();
         let mut modules = BTreeSet::new();
         let mut bundles = BTreeSet::new();
@@ -353,6 +362,7 @@ impl PolicyParser<'_> {
         let mut mode = None;
         let mut accounts = BTreeSet::new();
         let mut forms = None;
+
         for attribute in self
             .attributes(block, &["owners", "modules", "bundles", "paths", "mode", "accounts", "as"])
         {
@@ -368,6 +378,7 @@ impl PolicyParser<'_> {
                 _ => mode = self.mode(attribute),
             }
         }
+
         for (empty, word) in [(owners.is_empty(), "owners"), (modules.is_empty(), "modules")] {
             if empty {
                 self.report_problem(
@@ -377,6 +388,7 @@ impl PolicyParser<'_> {
                 );
             }
         }
+
         Some(SecretRule {
             name: name?,
             owners,
@@ -407,6 +419,7 @@ impl PolicyParser<'_> {
     fn provider(&mut self, block: &Block, providers: &mut BTreeMap<TypeName, ProviderRule>) {
         let span = block.ident.span();
         let Some([label]) = self.reader.labels(block) else { return };
+
         let attributes = self.attributes(block, &["use", "forbid"]);
         if attributes.is_empty() {
             self.report_problem(
@@ -415,10 +428,12 @@ impl PolicyParser<'_> {
                 Some("write `use = \"NAME\"`"),
             );
         }
+
         let Some(type_name) = self.parse_or_report::<TypeName>(label.as_str(), label.span()) else {
             return;
         };
         let mut rule = providers.remove(&type_name).unwrap_or_default();
+
         for attribute in attributes {
             if attribute.has_key("forbid") {
                 self.collect_with_lines(attribute, &mut rule.forbid);
@@ -436,11 +451,13 @@ impl PolicyParser<'_> {
                 }
             }
         }
+
         if let Some((name, _)) =
             rule.use_.as_ref().filter(|(name, _)| rule.forbid.contains_key(name))
         {
             self.report_problem(span, &format!("`{name}` is in both `use` and `forbid`"), None);
         }
+
         providers.insert(type_name, rule);
     }
 
@@ -458,6 +475,7 @@ impl PolicyParser<'_> {
             .into_iter()
             .chain(DENY_LIST_DOMAINS.map(|(list, _)| list))
             .collect();
+
         for attribute in self.attributes(block, &known) {
             if let Some((_, domain)) =
                 DENY_LIST_DOMAINS.iter().find(|(list, _)| attribute.has_key(list))
@@ -495,6 +513,7 @@ impl PolicyParser<'_> {
         let paths: Vec<(PathPattern, _)> = texts
             .filter_map(|(text, span)| Some((self.parse_or_report(&text, span.clone())?, span)))
             .collect();
+
         for (pattern, span) in &paths {
             if KERNEL_DIRECTORIES
                 .iter()
@@ -507,6 +526,7 @@ impl PolicyParser<'_> {
                 );
             }
         }
+
         paths.into_iter().map(|(pattern, _)| pattern).collect()
     }
 

@@ -89,6 +89,7 @@ impl Reach {
             |capabilities| Self::with_all_requests(capabilities, Some(BuiltinVersion::Same));
         let others: Vec<_> =
             capabilities.iter().filter(|request| request.action != "write").cloned().collect();
+
         of_requests(capabilities).unwrap_or_else(|_| {
             let of_others =
                 of_requests(&others).unwrap_or_else(|_| Self::of(&Grant::requested(true)));
@@ -133,6 +134,7 @@ impl Reach {
         let files = &grant.files;
         let objects = &grant.objects;
         let mut users = unconfined_users(grant);
+
         let runs_as_anybody = users.contains("*")
             || objects
                 .commands
@@ -258,17 +260,20 @@ fn way_to_root(grant: &Grant) -> Option<String> {
             escape(pattern.as_str())
         ));
     }
+
     if objects.rules.iter().any(|rule| rule.is_privileged())
         || objects.everything.contains(&HostInterface::Containers)
     {
         return Some("it can give a container the whole node".to_owned());
     }
+
     if let Some((path, _)) = mounts(objects).find(|(_, is_writable)| *is_writable) {
         return Some(format!(
             "a container can leave a set-user-ID program of root in `{}`",
             escape(path)
         ));
     }
+
     let has_sockets = |path: &str| {
         is_in(path, &SOCKET_DIRECTORIES)
             || (path.contains('*') && !is_for_data(path.as_bytes()) && !is_in(path, &PUBLIC_PATHS))
@@ -310,10 +315,12 @@ impl fmt::Display for Reach {
             "root" => f.write_str("root")?,
             users => write!(f, "acts as {users}")?,
         }
+
         if let Some(cause) = &self.cause {
             write!(f, ", because {cause}")?;
         }
         self.remarks.iter().try_for_each(|remark| write!(f, "; {remark}"))?;
+
         if self.can_change_server_in_plan {
             f.write_str("; can change a server in a plan")?;
         } else if self.changes_server {
@@ -322,6 +329,7 @@ impl fmt::Display for Reach {
         if self.reads_secret_files {
             f.write_str("; reads files with secrets")?;
         }
+
         Ok(())
     }
 }

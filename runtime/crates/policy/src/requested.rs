@@ -78,6 +78,7 @@ pub fn refuse_ungranted(
             _ => true,
         }
     };
+
     let missing: Vec<_> =
         requests.iter().filter(|request| !grant.builtin && !is_granted(request)).cloned().collect();
     let Capability { interface, action, scope, .. } = missing.first()?;
@@ -188,9 +189,11 @@ fn program_block(verb: &str, programs: &[&str], request: Option<&ProgramRequest>
     let arguments = vec!["**".to_owned()];
     let any = ProgramRequest { arguments, unconfined: true, ..ProgramRequest::default() };
     let request = request.unwrap_or(&any);
+
     let list = |texts: &[String]| format!("[{}]", quoted_list(texts.iter()));
     let line = |program: &&str| list(&[&[(*program).to_owned()], &request.arguments[..]].concat());
     let lines = programs.iter().map(line).collect::<Vec<_>>().join(", ");
+
     let lists = [
         ("environment", &request.environment),
         ("directories", &request.directories),
@@ -198,6 +201,7 @@ fn program_block(verb: &str, programs: &[&str], request: Option<&ProgramRequest>
         ("writes", &request.writes),
     ];
     let flags = [("stdin", request.stdin), ("unconfined", request.unconfined && verb == "run")];
+
     let mut settings = vec![(verb, format!("[{lines}]"))];
     settings.extend(
         lists
@@ -208,6 +212,7 @@ fn program_block(verb: &str, programs: &[&str], request: Option<&ProgramRequest>
     settings.extend(
         flags.iter().filter(|(_, is_set)| *is_set).map(|(name, _)| (*name, "true".to_owned())),
     );
+
     // Nothing keeps a program from making links, or root from giving files away.
     let can_be_root = request.users.is_empty()
         || request.users.iter().any(|user| user == "root" || user.contains('*'));

@@ -106,6 +106,7 @@ fn file_settings(required: &BTreeSet<RequiredAccess>) -> Vec<(&'static str, Stri
     let lists = [("read", list(Access::Read)), ("write", list(Access::Write))];
     let lists = lists.into_iter().filter(|(_, paths)| !paths.is_empty());
     let mut settings: Vec<_> = lists.map(|(name, paths)| (name, list_of_paths(&paths))).collect();
+
     let flags = required.iter().filter_map(|access| {
         if let RequiredAccess::Flag(flag) = access { Some(*flag) } else { None }
     });
@@ -147,6 +148,7 @@ fn object_blocks(required: &BTreeSet<RequiredAccess>, is_builtin: bool) -> Strin
     let has_line = |name: &str| {
         lines().any(|line| line.first().is_some_and(|program| program.as_deref() == Some(name)))
     };
+
     let mut maintenance = String::new();
     for access in required {
         match access {
@@ -175,6 +177,7 @@ fn object_blocks(required: &BTreeSet<RequiredAccess>, is_builtin: bool) -> Strin
             | RequiredAccess::Flag(_) => {}
         }
     }
+
     let mut names: BTreeMap<(Domain, BTreeSet<&str>), BTreeSet<&str>> = BTreeMap::new();
     for ((domain, name), mut verbs) in verbs {
         if verbs.len() > 1 && domain != Domain::Http {
@@ -183,6 +186,7 @@ fn object_blocks(required: &BTreeSet<RequiredAccess>, is_builtin: bool) -> Strin
         }
         names.entry((domain, verbs)).or_default().insert(name);
     }
+
     names
         .into_iter()
         .map(|((domain, verbs), names)| object_block(domain, &verbs, &names, is_builtin))
@@ -291,6 +295,7 @@ fn command_block(inputs: &ProgramInputs, verbs: &BTreeMap<&str, BTreeSet<String>
         };
         settings.push((verb, list));
     }
+
     let exactly =
         |name: &Option<String>| name.iter().map(|name| NamePattern::exactly(name)).collect();
     let lists: [(&str, Vec<String>); 5] = [
@@ -307,6 +312,7 @@ fn command_block(inputs: &ProgramInputs, verbs: &BTreeMap<&str, BTreeSet<String>
     settings
         .extend(lists.map(|(name, values)| (name, format!("[{}]", quoted_list(values.iter())))));
     settings.extend(inputs.flags().map(|flag| (flag, "true".to_owned())));
+
     aligned_block("processes", &settings)
 }
 

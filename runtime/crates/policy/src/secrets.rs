@@ -67,6 +67,7 @@ impl Policy {
             };
             let missing: Vec<&Resource> = resources.iter().filter(lacks_rule).copied().collect();
             let first = &missing.first()?.id;
+
             let reason = format!(
                 "no policy rule allows the manifest `{owner}` to use the secret `{name}` in `{first}`"
             );
@@ -75,6 +76,7 @@ impl Policy {
                 rule: Some(secret_rule(self.builtins, owner, name, &missing, &BTreeMap::new())),
             })
         };
+
         uses.iter().filter_map(refuse).collect()
     }
 
@@ -120,11 +122,13 @@ impl Policy {
         let is_for = move |rule: &&SecretRule| {
             rule.is_for(name.as_str(), owner, Some(bundle), &resource.id.type_name)
         };
+
         let holds = |rule: &&SecretRule| {
             rule.paths
                 .as_ref()
                 .is_none_or(|patterns| secret_paths(resource).all(|path| covers(patterns, path)))
         };
+
         // A resource that names no forms is checked at its host calls.
         let is_builtin = self.builtins.named(resource.id.type_name.as_str()).is_some();
         let has_forms = move |rule: &&SecretRule| {
@@ -132,6 +136,7 @@ impl Policy {
             declared_forms(resource, name).iter().all(|form| allowed.allows(form, is_builtin))
                 && (is_builtin || rule.forms.is_some())
         };
+
         self.secrets.iter().filter(is_for).filter(holds).filter(has_forms)
     }
 }
@@ -146,6 +151,7 @@ fn declared_forms(resource: &Resource, name: &SecretName) -> BTreeSet<SecretForm
     let deferred = resource.deferred().into_iter();
     let readers: Vec<_> =
         deferred.filter(|(_, value)| reads_secret(value)).map(|(attribute, _)| attribute).collect();
+
     // Without a reader, the secret comes through another resource, and may be in any attribute.
     let effects = resource.effects.iter().filter(|effect| {
         effect.domain == SECRET
@@ -234,6 +240,7 @@ pub(super) fn secret_rule(
     for resource in resources {
         let mut lines =
             if writes_files(resource) { limit_lines(resource, compiled) } else { String::new() };
+
         let mut forms: Vec<String> =
             declared_forms(resource, name).iter().map(ToString::to_string).collect();
         if forms.is_empty() && builtins.named(resource.id.type_name.as_str()).is_none() {
@@ -243,8 +250,10 @@ pub(super) fn secret_rule(
             let pad = if lines.contains("accounts") { " " } else { "" };
             lines += &format!("  as      {pad}= [{}]\n", quoted_list(forms.iter()));
         }
+
         by_limit.entry(lines).or_default().push(resource);
     }
+
     let rule = |(limit, resources): (String, Vec<&Resource>)| {
         let types: BTreeSet<&str> =
             resources.iter().map(|resource| resource.id.type_name.as_str()).collect();
@@ -257,6 +266,7 @@ pub(super) fn secret_rule(
             "secret \"{name}\" {{\n  owners  {pad}= [\"{owner}\"]\n  modules {pad}= [{types}]\n  paths   {pad}= [{paths}]\n{limit}}}"
         )
     };
+
     by_limit.into_iter().map(rule).collect::<Vec<_>>().join("\n")
 }
 
@@ -276,9 +286,11 @@ fn limit_lines(resource: &Resource, compiled: &FileAttributes) -> String {
             .or_else(|| literal(resource, name))?;
         value.as_str().map(str::to_owned).or_else(|| value.as_u64().map(|id| id.to_string()))
     };
+
     let mode =
         attribute("mode").and_then(|mode| u32::from_str_radix(&mode, 8).ok()).unwrap_or(0o600)
             & 0o777;
+
     let group = if mode & 0o070 != 0 { attribute("group") } else { None };
     let accounts = [attribute("owner"), group];
     let accounts: BTreeSet<&str> = accounts
@@ -287,6 +299,7 @@ fn limit_lines(resource: &Resource, compiled: &FileAttributes) -> String {
         .map(String::as_str)
         .filter(|name| !matches!(*name, "root" | "0"))
         .collect();
+
     if accounts.is_empty() {
         format!("  mode    = \"{mode:04o}\"\n")
     } else {

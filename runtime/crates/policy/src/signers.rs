@@ -139,6 +139,7 @@ impl Policy {
         if let Some(line) = self.deny.signers.get(key) {
             return refusal(format!("the policy denies its key {key} in line {line}"));
         }
+
         let rules: Vec<_> = self
             .signers
             .iter()
@@ -149,6 +150,7 @@ impl Policy {
                 rule.owners.contains("*") || rule.owners.contains(owner.as_str())
             })
         };
+
         match (rules.iter().find(|(_, rule)| allows(rule)), rules.first().zip(owner)) {
             (Some((name, _)), _) => Ok(name),
             (None, Some(((name, rule), owner))) => refusal(format!(
@@ -193,6 +195,7 @@ impl Policy {
                 ref all if all.contains(&"*") => Some("  may assign any manifest\n".to_owned()),
                 ref names => Some(format!("  may assign the manifests `{}`\n", names.join("`, `"))),
             };
+
             format!(
                 "The signer `{}` ({})\n{}",
                 escape(name),
@@ -200,9 +203,11 @@ impl Policy {
                 modules.into_iter().chain(owners).chain(secrets).chain(keys).collect::<String>()
             )
         };
+
         let source = |source: &String| {
             format!("The agent may apply `{}` without a signature.\n", escape(source))
         };
+
         self.signers.iter().map(signer).chain(self.unsigned_sources.iter().map(source))
     }
 }

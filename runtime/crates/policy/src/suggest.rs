@@ -48,6 +48,7 @@ pub fn suggest(
             list_resources(unknown.iter())
         );
     }
+
     for (name, ModuleNeeds { digest, required, resources, capabilities, signer }) in modules {
         let is_builtin = builtins.with_digest(digest).is_some();
         let reads_secrets = |capability: &Capability| {
@@ -55,6 +56,7 @@ pub fn suggest(
                 && (capability.interface.as_str(), capability.action.as_str())
                     == ("files", "secrets")
         };
+
         // These requests are narrower than the effects, which name only programs and origins.
         let has_programs = capabilities.iter().any(|capability| capability.program.is_some());
         let names_servers = required.iter().any(|access| matches!(access, RequiredAccess::Object { verb: CONNECT, name, .. } if name.starts_with(host_access::TCP)));
@@ -70,6 +72,7 @@ pub fn suggest(
                 || is_server_pattern
                 || reads_secrets(capability)
         };
+
         let detailed = super::requested::blocks(
             &capabilities
                 .iter()
@@ -77,6 +80,7 @@ pub fn suggest(
                 .map(|request| with_written_trees(request, required))
                 .collect::<Vec<_>>(),
         );
+
         let is_http = |access: &&RequiredAccess| {
             matches!(access, RequiredAccess::Object { domain: Domain::Http, .. })
         };
@@ -84,6 +88,7 @@ pub fn suggest(
         if is_builtin && required.is_empty() && detailed.is_empty() {
             continue;
         }
+
         let digest = (!is_builtin).then_some(*digest);
         let mut rule = ModuleRule::allowing(name, digest, &others.cloned().collect());
         detailed.into_iter().for_each(|block| rule.add(block));
@@ -121,11 +126,14 @@ pub fn suggest(
             .filter(|(applies, _)| *applies)
             .map(|(_, note)| format!("\n# {note}"))
             .collect();
+
         let advice = signer.as_ref().and_then(|key| super::signer_advice(key, capabilities));
         let advice: String =
             advice.iter().flat_map(|text| text.lines()).map(|line| format!("\n# {line}")).collect();
+
         rules.push(format!("{}{note}{advice}\n{rule}", comment(resources.iter().copied())));
     }
+
     for (name, resources) in secrets {
         rules.push(format!(
             "{}\n{}",
@@ -133,12 +141,14 @@ pub fn suggest(
             secret_rule(builtins, &catalog.owner, name, resources, compiled)
         ));
     }
+
     rules.extend(health_rule(&catalog.resources));
     let queries = node_queries(catalog);
     let asking: BTreeSet<&ResourceId> = queries.values().flatten().copied().collect();
     rules.extend(
         rule_of_queries(&queries).map(|rule| format!("{}\n{rule}", comment(asking.into_iter()))),
     );
+
     rules.join("\n\n") + "\n"
 }
 

@@ -127,6 +127,7 @@ impl PolicyParser<'_> {
         if interface == HostInterface::Accounts {
             known.push("read");
         }
+
         let mut names = Vec::new();
         let mut verbs = BTreeSet::new();
         for attribute in self.attributes(block, &known) {
@@ -138,11 +139,13 @@ impl PolicyParser<'_> {
                 None => {}
             }
         }
+
         let shared = |verb: &&'static str| interface.maintenance().contains(verb);
         rules
             .maintenance
             .extend(verbs.iter().filter(|verb| shared(verb)).map(|verb| (interface, *verb)));
         verbs.retain(|verb| !shared(verb));
+
         if names.is_empty() != verbs.is_empty() {
             let lists: Vec<String> = lists.iter().map(|(list, _)| format!("`{list}`")).collect();
             let message = format!(
@@ -156,10 +159,12 @@ impl PolicyParser<'_> {
                 Some("`verbs` lists the allowed operations on the named objects"),
             );
         }
+
         // A type in `builtins { allow }` must be able to get `kill` without the loss of its other verbs.
         if verbs != BTreeSet::from([host_access::KILL]) {
             rules.mentioned_interfaces.insert(interface);
         }
+
         rules.rules.extend(names.into_iter().map(|(domain, names)| ObjectRule {
             domain,
             names,
@@ -196,16 +201,19 @@ impl PolicyParser<'_> {
     /// Parses `processes`. The inputs that a block allows apply to its own command lines only.
     pub(super) fn processes(&mut self, block: &Block, rules: &mut ObjectRules) {
         self.reader.labels::<0>(block);
+
         // A type in `builtins { allow }` must be able to get `check` without the loss of its other programs.
         let has = |name| block.body.has_attribute(name);
         if !has(CHECK) || ["run", "query", CONNECT].into_iter().any(has) {
             rules.mentioned_interfaces.insert(HostInterface::Processes);
         }
+
         let mut inputs = InputGrant::default();
         let mut stdin = None;
         let mut open_umask = None;
         let mut commands = Vec::new();
         let mut unconfined = None;
+
         for attribute in self.attributes(block, &PROCESSES_ATTRIBUTES) {
             match attribute.key.as_str() {
                 CONNECT => {
@@ -229,6 +237,7 @@ impl PolicyParser<'_> {
                 _ => self.flag(attribute, &mut rules.unconfined_queries),
             }
         }
+
         inputs.stdin = stdin == Some(true);
         inputs.open_umask = open_umask == Some(true);
         inputs.unconfined = unconfined == Some(true);
@@ -279,6 +288,7 @@ impl PolicyParser<'_> {
             );
             return Vec::new();
         };
+
         let mut commands = Vec::new();
         for item in array.iter() {
             let Some(texts) = item.as_array() else {
@@ -289,6 +299,7 @@ impl PolicyParser<'_> {
                 );
                 continue;
             };
+
             let texts: Vec<String> = texts
                 .iter()
                 .filter_map(|text| self.plain_text(text))
@@ -299,6 +310,7 @@ impl PolicyParser<'_> {
                 Err(error) => self.report_problem(item.span(), &error.to_string(), None),
             }
         }
+
         commands
     }
 }

@@ -15,6 +15,7 @@ use crate::{ModuleRule, Policy};
 impl PolicyParser<'_> {
     pub(super) fn signer(&mut self, block: &Block, policy: &mut Policy) {
         let Some([name]) = self.reader.labels(block) else { return };
+
         let mut key = None;
         let mut may = BTreeSet::new();
         let mut owners = BTreeSet::new();
@@ -40,6 +41,7 @@ impl PolicyParser<'_> {
                 }
             }
         }
+
         let span = block.ident.span();
         if !block.body.has_attribute("key") || may.is_empty() {
             return self.report_problem(
@@ -56,6 +58,7 @@ impl PolicyParser<'_> {
             );
         }
         let Some(key) = key else { return };
+
         let rule = SignerRule {
             key,
             signs_modules: may.contains("modules"),
