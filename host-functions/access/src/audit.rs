@@ -79,6 +79,7 @@ impl AuditTrail {
     ) {
         let resource = &permissions.resource;
         let module = &permissions.module.name;
+
         // The format JSON lists the entered spans, not the parent of an event.
         let _entered = span.enter();
         match &verdict {
@@ -90,6 +91,7 @@ impl AuditTrail {
                 tracing::warn!(%call, %subject, "host call after the deadline")
             }
         }
+
         if let Some(records) = self.records.get() {
             let [resource, module, call, subject] =
                 [resource, module, call, subject].map(str::to_owned);

@@ -272,6 +272,7 @@ fn suggested_policy_rule(permissions: &Permissions, rule: &DenialRule) -> Option
         }
         _ => return None,
     };
+
     let ModuleLabel { name, digest } = &permissions.module;
     // Only modules that are not built in are identified by their digest.
     let digest = if permissions.grant.builtin {
@@ -293,6 +294,7 @@ fn input_lines(inputs: &ProgramInputs) -> Option<String> {
         let variables = inputs.environment.iter().map(quoted).collect::<Option<Vec<_>>>()?;
         lines += &format!("    environment = [{}]\n", variables.join(", "));
     }
+
     let lists = [
         ("directories", inputs.directory.as_slice()),
         ("users", inputs.user.as_slice()),
@@ -304,11 +306,13 @@ fn input_lines(inputs: &ProgramInputs) -> Option<String> {
             .map(|value| as_policy_literal(value.as_bytes()).map(|value| format!("\"{value}\"")));
         lines += &format!("    {name} = [{}]\n", quoted.collect::<Option<Vec<_>>>()?.join(", "));
     }
+
     if !inputs.writes.is_empty() {
         inputs.writes.iter().try_for_each(|path| as_policy_literal(path.as_bytes()).map(drop))?;
         let patterns: Vec<String> = inputs.write_patterns().collect();
         lines += &format!("    writes = [\"{}\"]\n", patterns.join("\", \""));
     }
+
     Some(inputs.flags().fold(lines, |lines, flag| format!("{lines}    {flag} = true\n")))
 }
 
@@ -320,6 +324,7 @@ fn would_allow_running_writable_program(grant: &Grant, rule: &DenialRule) -> boo
         let mut programs = files_run(&grant.objects.commands);
         std::str::from_utf8(path).is_ok_and(|path| programs.any(|program| program.matches(path)))
     };
+
     !grant.builtin
         && match rule {
             DenialRule::CommandNotGranted { verb: "run", arguments, inputs, .. }

@@ -88,6 +88,7 @@ impl PermittedEffect {
             effect.permits_object(Domain::User, "read", user)
                 && effect.qualifier.as_deref() == Some(HOME_QUALIFIER)
         };
+
         let usual = format!("/home/{user}");
         let moved = |effect: &Self| {
             let rest = effect
@@ -100,10 +101,12 @@ impl PermittedEffect {
             };
             (effect.domain == PATH && !effects.contains(&moved)).then_some(moved)
         };
+
         // A home beneath the usual one would be moved again at each call.
         let is_nested = is_beneath(home.as_bytes(), usual.as_bytes());
         let originals =
             effects.iter().filter(|effect| !(is_nested && effect.key.starts_with(home.as_bytes())));
+
         if effects.iter().any(follows_home) {
             originals.filter_map(moved).collect()
         } else {

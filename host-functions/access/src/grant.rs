@@ -145,6 +145,7 @@ impl Grant {
             mountable: Vec::new(),
             foreign_writers: Vec::new(),
         };
+
         Self {
             builtin,
             signer: None,
@@ -334,10 +335,12 @@ fn object(
             scope: truncate(scope, 80),
         });
     }
+
     if interface == HostInterface::Http {
         let pattern = scope.parse().map_err(CapabilityRequestError::Http)?;
         return Ok(CapabilityRequest::Http(verb, pattern));
     }
+
     let names =
         scope.parse().map_err(|source| CapabilityRequestError::Names { interface, source })?;
     Ok(CapabilityRequest::Object { interface, verb, names })

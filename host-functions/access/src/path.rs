@@ -51,6 +51,7 @@ impl NodePath {
         if bytes.len() > MAX_PATH_BYTES {
             return Err(PathError::TooLong(bytes.len()));
         }
+
         let invalid = |problem| Err(PathError::Invalid { path: escape_bytes(&bytes), problem });
         let Some(rest) = bytes.strip_prefix(b"/") else {
             return invalid("does not start with `/`");
@@ -58,6 +59,7 @@ impl NodePath {
         if bytes.contains(&0) {
             return invalid("contains a NUL byte");
         }
+
         for name in rest.split(|byte| *byte == b'/') {
             match name {
                 b"" if rest.is_empty() => {}
@@ -67,6 +69,7 @@ impl NodePath {
                 _ => {}
             }
         }
+
         Ok(Self(bytes))
     }
 

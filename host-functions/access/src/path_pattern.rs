@@ -66,6 +66,7 @@ impl PathPattern {
         if text.chars().any(char::is_control) {
             return Err(PatternError::Control);
         }
+
         let rest = text.strip_prefix('/').ok_or(PatternError::NotAbsolute)?;
         let mut parts = Vec::new();
         if !rest.is_empty() {
@@ -73,9 +74,11 @@ impl PathPattern {
                 parts.push(parse_part(part)?);
             }
         }
+
         if let Some(last @ PatternSegment::Any) = parts.last_mut() {
             *last = PatternSegment::Beneath;
         }
+
         Ok(Self { text: text.to_owned(), parts })
     }
 
@@ -204,6 +207,7 @@ fn glob_matches(glob: &[u8], name: &[u8]) -> bool {
     let mut at = 0;
     let mut from = 0;
     let mut star: Option<(usize, usize)> = None;
+
     while from < name.len() {
         if glob.get(at) == Some(&WILDCARD) {
             star = Some((at, from));
@@ -220,6 +224,7 @@ fn glob_matches(glob: &[u8], name: &[u8]) -> bool {
             return false;
         }
     }
+
     glob[at..].iter().all(|byte| *byte == WILDCARD)
 }
 

@@ -107,6 +107,7 @@ pub(super) fn check_attributes(
             what: "setting set-user-ID, set-group-ID or sticky bits",
         });
     }
+
     let (uid, gid) = context.run_as;
     let another = attributes.owner.is_some_and(|owner| owner != uid)
         || attributes.group.is_some_and(|group| group != gid);
@@ -116,6 +117,7 @@ pub(super) fn check_attributes(
             what: "giving a file to another owner or group",
         });
     }
+
     Ok(())
 }
 
@@ -153,9 +155,11 @@ fn check_effects(
         }
         _ => effect.permits(access, path),
     };
+
     let effects = &context.permissions.effects;
     let is_whole = !operation.covers_beneath()
         || effects.iter().any(|effect| effect.permits_beneath(access, path));
+
     if is_whole && effects.iter().any(permits) {
         Ok(())
     } else {
@@ -191,6 +195,7 @@ fn check_grant(
     if is_kernel_path(path) {
         return Err(DenialRule::Protected { what: "`/proc`, `/sys` or `/dev`".to_owned() });
     }
+
     let files = &context.permissions.grant.files;
     let denied = files
         .deny
@@ -199,6 +204,7 @@ fn check_grant(
     if let Some(pattern) = denied {
         return Err(DenialRule::PolicyDenies { pattern: pattern.to_string() });
     }
+
     if !is_covered(files.patterns(access), path, beneath) {
         return Err(DenialRule::NotGranted { access, path: path.to_vec(), beneath });
     }
@@ -208,6 +214,7 @@ fn check_grant(
             what: "a change of a file that may run as root",
         });
     }
+
     Ok(())
 }
 

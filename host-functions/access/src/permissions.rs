@@ -87,12 +87,14 @@ impl SecretLimit {
             (Some(own), Some(other)) => Some(&own & &other),
             (own, other) => own.or(other),
         };
+
         let mut forms = self.forms;
         for other in other.forms {
             if !forms.contains(&other) {
                 forms.push(other);
             }
         }
+
         let paths = self.paths.into_iter().chain(other.paths).collect();
         Self {
             mode: self.mode & other.mode,
@@ -114,11 +116,13 @@ impl SecretLimit {
         let rules = || self.forms.iter().chain(&other.forms);
         let listed = rules().flat_map(|forms| forms.listed.clone()).collect();
         let has_open_rule = rules().any(|forms| forms.has_open_rule);
+
         let mut paths = self.paths;
         for (name, patterns) in other.paths {
             let own = paths.entry(name).or_insert(Some(Vec::new()));
             *own = own.take().zip(patterns).map(|(own, patterns)| [own, patterns].concat());
         }
+
         let forms = AllowedForms { listed, has_open_rule };
         Self {
             forms_by_slot: BTreeMap::new(),

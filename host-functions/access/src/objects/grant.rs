@@ -106,6 +106,7 @@ impl ObjectGrant {
         if self.denies(domain, name).is_some() {
             return false;
         }
+
         let matches = |pattern: &NamePattern| {
             if super::needs_exact_pattern(domain, name) {
                 pattern.as_str() == name
@@ -116,14 +117,17 @@ impl ObjectGrant {
                         && name.strip_suffix(":ro").is_some_and(|name| pattern.matches(name)))
             }
         };
+
         let has_verb = |rule: &ObjectRule| verb == "read" || rule.verbs.contains(verb);
         let rule = |rule: &ObjectRule| {
             rule.domain == domain && has_verb(rule) && rule.names.iter().any(matches)
         };
+
         let interface = domain.interface();
         let mut requests = self.requests.get(verb).into_iter().flatten();
         let has_origin =
             |request: &RequestPattern| name == super::ANY || request.origin().matches(name);
+
         (verb == "read" && interface.is_public())
             || (self.everything.contains(&interface)
                 && (![super::KILL, super::FORMAT].contains(&verb) || self.is_without_policy))
@@ -171,11 +175,13 @@ impl ObjectGrant {
         if self.denies(Domain::Process, program).is_some() {
             return Err(None);
         }
+
         if self.everything.contains(&HostInterface::Processes)
             && (verb != super::CHECK || self.is_without_policy)
         {
             return Ok(());
         }
+
         let mut missing = None;
         for pattern in self
             .commands

@@ -179,11 +179,13 @@ impl InputGrant {
         {
             return Some(format!("this value of the environment variable `{name}`"));
         }
+
         if let Some(path) = &inputs.directory
             && !self.directories.iter().any(|pattern| pattern.matches(path.as_bytes()))
         {
             return Some(format!("the directory `{path}`"));
         }
+
         let is_listed = |patterns: &[NamePattern], name: &str, id: Option<u32>| {
             patterns.iter().any(|pattern| {
                 pattern.matches(name) || id.is_some_and(|id| pattern.as_str() == id.to_string())
@@ -198,11 +200,13 @@ impl InputGrant {
         {
             return Some(format!("the group `{group}`"));
         }
+
         let is_writable =
             |path: &&String| self.writes.iter().any(|tree| tree.covers_beneath(path.as_bytes()));
         if let Some(path) = inputs.writes.iter().find(|path| !is_writable(path)) {
             return Some(format!("write access to `{path}`"));
         }
+
         if inputs.unconfined && !self.unconfined {
             return Some("a run without confinement".to_owned());
         }

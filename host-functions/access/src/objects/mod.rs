@@ -295,6 +295,7 @@ impl Domain {
     /// names itself.
     pub fn is_name(self, key: &[u8]) -> bool {
         let Ok(text) = std::str::from_utf8(key) else { return false };
+
         let sound = |c: char| {
             !c.is_control()
                 && (!c.is_whitespace() || matches!(self, Domain::Process | Domain::Volume))
@@ -315,6 +316,7 @@ impl Domain {
             }),
             _ => !text.starts_with('-') && !text.contains(['/', '*']),
         };
+
         !text.is_empty() && text.len() <= MAX_NAME && text.chars().all(sound) && shaped
     }
 }

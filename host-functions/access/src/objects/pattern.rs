@@ -87,6 +87,7 @@ impl NamePattern {
                 rest = &rest[at + 1..];
             }
         }
+
         parts.last_mut().expect("there is always a part").push_str(rest);
         parts
     }
@@ -146,16 +147,19 @@ impl ArgumentsPattern {
         if texts.len() > MAX_ARGUMENTS {
             return Err(NamePatternError::TooMany);
         }
+
         let rest = texts.pop_if(|last| *last == "**").is_some();
         if texts.contains(&"**") {
             return Err(NamePatternError::Rest);
         }
+
         match texts.first() {
             None if rest => texts.push("*"),
             Some(program) if program.starts_with(['/', '*']) || program.starts_with(super::TCP) => {
             }
             _ => return Err(NamePatternError::Program),
         }
+
         let mut elements = vec![texts[0].parse()?];
         for text in &texts[1..] {
             if text.len() > MAX_ARGUMENT_BYTES {
@@ -164,6 +168,7 @@ impl ArgumentsPattern {
             // An argument may be empty or have several lines, unlike a name.
             elements.push(NamePattern((*text).to_owned()));
         }
+
         Ok(Self { elements, rest, inputs: Arc::default() })
     }
 
@@ -223,6 +228,7 @@ impl ArgumentsPattern {
         } else {
             arguments.len() == self.elements.len()
         };
+
         let fits = |(element, argument): (&NamePattern, &Option<&str>)| match argument {
             // An owner reads `/etc/app/*` as "in that directory".
             Some(text)
@@ -234,6 +240,7 @@ impl ArgumentsPattern {
             Some(text) => element.matches(text),
             None => element.as_str() == "*",
         };
+
         enough && self.elements.iter().zip(arguments).all(fits)
     }
 

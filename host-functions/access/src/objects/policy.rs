@@ -31,6 +31,7 @@ pub(crate) fn permit_without_effects(
     name: &str,
 ) -> Result<(), DenialRule> {
     check_requested(context, domain.interface(), verb, name)?;
+
     let objects = &context.permissions.grant.objects;
     if let Some(pattern) = objects.denies(domain, name) {
         return Err(DenialRule::PolicyDenies { pattern: pattern.to_string() });
@@ -41,6 +42,7 @@ pub(crate) fn permit_without_effects(
     {
         return Err(DenialRule::InterfaceNotGranted { interface: "accounts" });
     }
+
     if objects.grants(domain, verb, name) {
         Ok(())
     } else {
@@ -64,10 +66,12 @@ pub(crate) fn permit_command(
         program,
     )?;
     check_requested(context, HostInterface::Processes, verb, program)?;
+
     let objects = &context.permissions.grant.objects;
     if let Some(pattern) = objects.denies(Domain::Process, program) {
         return Err(DenialRule::PolicyDenies { pattern: pattern.to_string() });
     }
+
     // Foreign modules must not run what they write, even if `**` allows the argument.
     let files = &context.permissions.grant.files;
     let mut script = arguments
@@ -82,6 +86,7 @@ pub(crate) fn permit_command(
     } else {
         None
     };
+
     let checked = match script {
         Some(script) => Err(Some(format!("the file `{script}`, which the module may write"))),
         None => objects.check_command(verb, arguments, inputs),
@@ -165,6 +170,7 @@ fn check_requested(
         | CapabilityRequest::FileRight
         | CapabilityRequest::Secret(_) => false,
     };
+
     if context.permissions.requested.iter().any(is_match) {
         Ok(())
     } else {
