@@ -120,6 +120,7 @@ pub fn log_used_requests(context: &AuthorizationContext<'_>, request: &AccessReq
                 }
                 _ => false,
             };
+
             let permissions =
                 &Permissions { requested: others.into(), ..context.permissions.clone() };
             if is_for_row

@@ -96,9 +96,11 @@ impl StartedTool {
             self.child.stderr.as_ref().map(AsFd::as_fd),
         ];
         pipes.iter().flatten().try_for_each(set_nonblocking)?;
+
         // No pipe holds more than this, so one read after the exit gets the rest.
         let mut outputs = [Vec::new(), Vec::new()];
         let mut buffer = vec![0; 1 << 20];
+
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero()
@@ -106,6 +108,7 @@ impl StartedTool {
             {
                 return Err(io::ErrorKind::TimedOut.into());
             }
+
             let watched = [process.as_fd()].into_iter().chain(pipes.into_iter().flatten());
             let mut polled: Vec<_> =
                 watched.map(|end| PollFd::from_borrowed_fd(end, PollFlags::IN)).collect();
@@ -113,6 +116,7 @@ impl StartedTool {
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(errno) => return Err(errno.into()),
             }
+
             for (pipe, output) in pipes.iter_mut().zip(&mut outputs) {
                 match pipe.map(|pipe| rustix::io::read(pipe, &mut buffer[..])) {
                     Some(Ok(length @ 1..)) if output.len() <= MAX_OUTPUT_BYTES => {
@@ -122,6 +126,7 @@ impl StartedTool {
                     _ => *pipe = None,
                 }
             }
+
             if !polled[0].revents().is_empty() {
                 return Ok(outputs);
             }

@@ -135,6 +135,7 @@ pub fn digest(
     };
     let needs_no_room = is_for_login && size <= MAX_LOGIN_FILE_BYTES;
     let mut copy = log.filter(|log| take_room(log).is_ok() || needs_no_room).map(ContentCopy::new);
+
     let write = |chunk: &[u8]| {
         if let Some(Ok(open)) = &mut copy
             && let Err(error) = open.file.write_all(chunk)
@@ -144,6 +145,7 @@ pub fn digest(
     };
     let digest =
         hex::encode(hash(Timed(file.take(size), deadline), Sha256::new_with_prefix(key), write)?);
+
     match copy.map(|copy| copy?.keep_as(&digest)) {
         // A full disk must not stop the change that would free it.
         Some(Err(error))

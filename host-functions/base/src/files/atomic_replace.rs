@@ -45,6 +45,7 @@ impl StagedObject {
             is_directory,
             in_place: false,
         };
+
         let resolved = &staging.resolved;
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let opened = rustix::fs::openat(&resolved.parent, name, flags, Mode::empty());
@@ -56,6 +57,7 @@ impl StagedObject {
                 resolved.display_path
             )));
         }
+
         super::selinux::label_staged(resolved, object.as_fd(), stat)?;
         staging.object = Some(object);
         Ok(staging)
@@ -121,11 +123,13 @@ impl StagedObject {
             }
             Err(errno) => return Err(resolved.failed("renaming the staged file to", errno)),
         }
+
         let displaced = self.staged_fingerprint()?;
         if !observed.equals_ignoring_change_time(&displaced) {
             self.revert_exchange(displaced)?;
             return Err(changed_error(&self.resolved));
         }
+
         self.in_place = true;
         remove_name(resolved, &self.name)?;
         resolved.sync_directory()
@@ -149,6 +153,7 @@ impl StagedObject {
                 }
                 Err(errno) => return Err(restore_failed(resolved, &self.name, errno)),
             }
+
             let out = self.staged_fingerprint()?;
             match placed {
                 // The staged object came back, so nobody touched the target since the exchange.
@@ -165,6 +170,7 @@ impl StagedObject {
                 }
             }
         }
+
         Err(restore_failed(resolved, &self.name, Errno::BUSY))
     }
 
@@ -220,6 +226,7 @@ pub fn remove_if_unchanged(
             _ => resolved.failed("removing", errno),
         },
     )?;
+
     let displaced = resolved.stat_name(name)?.map(|stat| StatFingerprint::of(&stat));
     let same = match (observed, displaced) {
         (LastObservation::Present(observed), Some(displaced)) => {
@@ -227,6 +234,7 @@ pub fn remove_if_unchanged(
         }
         _ => false,
     };
+
     if !same {
         match rename(resolved, name, &resolved.name, RenameFlags::NOREPLACE) {
             Ok(()) => {}
@@ -237,6 +245,7 @@ pub fn remove_if_unchanged(
         resolved.sync_directory()?;
         return Err(changed_error(resolved));
     }
+
     remove_name(resolved, name)?;
     resolved.sync_directory()
 }

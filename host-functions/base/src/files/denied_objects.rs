@@ -24,18 +24,21 @@ impl DeniedObjects {
         let mut found = Self::default();
         for pattern in patterns {
             found.real_patterns.extend(real_pattern(root, pattern));
+
             let text = pattern.as_str();
             let (path, is_tree) =
                 text.strip_suffix("/**").map_or((text, false), |directory| (directory, true));
             if path.is_empty() || path.contains('*') {
                 continue;
             }
+
             let Ok(PathTarget::Opened { fd, .. }) =
                 resolve::open(root, path.as_bytes(), OFlags::PATH)
             else {
                 continue;
             };
             let Ok(identity) = FileIdentity::of_fd(&fd) else { continue };
+
             let objects = if is_tree { &mut found.directories } else { &mut found.named };
             objects.insert(identity, text.to_owned());
         }

@@ -40,12 +40,14 @@ impl ExtendedAttributes {
     pub fn of(resolved: &ResolvedPath, handle: BorrowedFd<'_>) -> Result<Self, HostCallError> {
         let failed = |errno| resolved.failed("reading the extended attributes of", errno);
         let link = ProcLink::to(resolved, handle)?;
+
         let mut names = vec![0; MAX_BYTES];
         let length = match rustix::fs::listxattr(link.path(), names.as_mut_slice()) {
             Ok(length) => length,
             Err(Errno::OPNOTSUPP) => return Ok(Self::default()),
             Err(errno) => return Err(failed(errno)),
         };
+
         let mut found = Vec::new();
         for name in names[..length].split(|byte| *byte == 0).filter(|name| is_copied(name)) {
             let mut value = vec![0; MAX_BYTES];
@@ -59,6 +61,7 @@ impl ExtendedAttributes {
                 Err(errno) => return Err(failed(errno)),
             }
         }
+
         Ok(Self(found))
     }
 
@@ -86,6 +89,7 @@ impl ExtendedAttributes {
         if !self.has_access_list() {
             remove_access_list(resolved, file)?;
         }
+
         for (name, value) in &self.0 {
             let set = rustix::fs::fsetxattr(file, name.as_slice(), value, XattrFlags::empty());
             // A file system with one label for all files shows that label, and takes none.
@@ -97,6 +101,7 @@ impl ExtendedAttributes {
                 resolved.failed(&doing, errno)
             })?;
         }
+
         Ok(())
     }
 }

@@ -174,6 +174,7 @@ impl ResolvedPath {
             }
             Err(errno) => Err(errno),
         };
+
         match synced {
             // The file system does not support syncing a directory.
             Ok(()) | Err(Errno::INVAL) => Ok(()),

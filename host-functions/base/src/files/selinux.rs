@@ -51,6 +51,7 @@ pub(super) fn label_staged(
     if !is_enabled() {
         return Ok(());
     }
+
     let failed = |errno| target.failed("setting the SELinux label of", errno);
     let label = match target.handle()? {
         Some((old, old_stat)) if class(&old_stat) == class(stat) => {
@@ -61,6 +62,7 @@ pub(super) fn label_staged(
             look_up(class(stat), &[host_access::join(&directory, &target.name)])?.remove(0)
         }
     };
+
     write(staged, &label).map_err(failed)
 }
 
@@ -73,6 +75,7 @@ pub fn keep_label(
     if !is_enabled() {
         return Ok(());
     }
+
     let open = |(directory, name)| {
         rustix::fs::openat(
             directory,
@@ -81,6 +84,7 @@ pub fn keep_label(
             Mode::empty(),
         )
     };
+
     match open(target) {
         Err(Errno::NOENT) => Ok(()),
         old => write(open(staged)?.as_fd(), &read(old?.as_fd())?),
@@ -93,6 +97,7 @@ pub fn label_new(objects: &[(OwnedFd, Stat)]) -> Result<(), HostCallError> {
     for (handle, stat) in objects {
         by_class.entry(class(stat)).or_default().push(handle.as_fd());
     }
+
     for (class, handles) in by_class {
         let paths = handles.iter().copied().map(real_path).collect::<Result<Vec<_>, _>>();
         let paths = paths.map_err(|errno| HostCallError::system(errno, "finding a new file"))?;
@@ -106,6 +111,7 @@ pub fn label_new(objects: &[(OwnedFd, Stat)]) -> Result<(), HostCallError> {
             })?;
         }
     }
+
     Ok(())
 }
 
@@ -133,6 +139,7 @@ fn look_up(class: &str, paths: &[Vec<u8>]) -> Result<Vec<Vec<u8>>, HostCallError
         io::ErrorKind::NotFound => HostCallError::Other("SELinux is on, and `matchpathcon` is missing; install `selinux-utils` or `libselinux-utils`".to_owned()),
         _ => HostCallError::Other(format!("cannot run `matchpathcon`: {error}")),
     })?;
+
     let labels: Vec<_> = output
         .stdout
         .trim_ascii_end()
@@ -145,6 +152,7 @@ fn look_up(class: &str, paths: &[Vec<u8>]) -> Result<Vec<Vec<u8>>, HostCallError
             &output.stderr,
         )));
     }
+
     Ok(labels)
 }
 

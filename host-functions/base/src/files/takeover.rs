@@ -44,6 +44,7 @@ pub fn remove_named_entries(object: BorrowedFd<'_>) -> Result<(), Errno> {
         if matches!(result, Err(Errno::NODATA | Errno::OPNOTSUPP)) { Ok(()) } else { result }
     };
     done(rustix::fs::fremovexattr(object, DEFAULT_ACCESS_LIST))?;
+
     let mut list = vec![0; MAX_BYTES];
     done(rustix::fs::fgetxattr(object, ACCESS_LIST, list.as_mut_slice()).and_then(|length| {
         // Without the whole list, the group would get the rights of the mask.

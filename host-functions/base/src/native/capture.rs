@@ -39,6 +39,7 @@ pub(super) fn watch(
     deadline: Instant,
 ) -> Result<ProcessReport, HelperError> {
     let LaunchedProcess { child, handle, stdout, stderr, failures, status } = launched;
+
     let limit = spec.output_limit as usize;
     let mut streams = [
         CapturePipe::new(stdout, limit)?,
@@ -47,6 +48,7 @@ pub(super) fn watch(
     ];
     let mut status =
         status.map(|status| CapturePipe::new(status, MAX_FAILURE_BYTES)).transpose()?;
+
     let outcome = wait_for_exit(&mut streams, (child, handle.as_fd()), host, deadline);
     let mut ended = None;
     let mut left_processes = false;
@@ -57,20 +59,24 @@ pub(super) fn watch(
             && spec.leftovers == Leftovers::End
             && !wait_for_leftovers(&mut streams, deadline);
     }
+
     if outcome != WatchOutcome::Ended || left_processes {
         if let Some(group) = &spec.control_group {
             runtime_machine::kill_control_group(group);
         }
         tree::kill_descendants().map_err(|processes| HelperError::Living { processes })?;
     }
+
     // The last output may have arrived together with the exit.
     streams.iter_mut().chain(&mut status).for_each(CapturePipe::read);
     let [stdout, stderr, failures] = streams;
     if let Ok(failure) = serde_json::from_slice(&failures.captured) {
         return Err(failure);
     }
+
     // Only now, because a leftover process could still have opened a secret file.
     let touched_watched = sandbox.map_or(Ok(false), Sandbox::finish)?;
+
     let ended = match (outcome, status) {
         (WatchOutcome::HostGone, _) => {
             return Err(HelperError::other("watching the program", "the host process has exited"));
@@ -83,6 +89,7 @@ pub(super) fn watch(
         || HelperError::other("watching the program", "the program ended without an exit status");
     let ConfinedStatus { ended, mut blocked, mut blind_spot, sandbox_lacks, opened_moved_secret } =
         ended.ok_or_else(missing)?;
+
     let cut = stdout.cut || stderr.cut;
     // The program chooses the names of sockets and paths, so they are output too.
     if touched_watched || opened_moved_secret == Some(true) {
@@ -96,6 +103,7 @@ pub(super) fn watch(
             spot.what = "something that the program has looked for".to_owned();
         }
     }
+
     Ok(ProcessReport {
         ended,
         stdout: SensitiveBytes::new(stdout.captured),
@@ -133,6 +141,7 @@ fn wait_for_exit(
             PollFd::from_borrowed_fd(host, listens),
         ];
         let [child_ended, host_spoke] = wait(streams, watched, left);
+
         if host_spoke {
             if rustix::io::read(host, &mut [0; 1]) != Ok(1) {
                 return WatchOutcome::HostGone;
@@ -142,6 +151,7 @@ fn wait_for_exit(
             deadline = deadline.min(Instant::now() + SIGTERM_GRACE);
             listens = PollFlags::empty();
         }
+
         if child_ended {
             return WatchOutcome::Ended;
         }
@@ -179,6 +189,7 @@ fn wait<const N: usize>(
         polled.extend(open.map(|end| PollFd::from_borrowed_fd(end.as_fd(), PollFlags::IN)));
         let seconds = i64::try_from(limit.as_secs()).unwrap_or(i64::MAX);
         let limit = Timespec { tv_sec: seconds, tv_nsec: limit.subsec_nanos().into() };
+
         match poll(&mut polled, Some(&limit)) {
             Ok(_) => {
                 for (happened, polled) in happened.iter_mut().zip(&polled) {
@@ -193,6 +204,7 @@ fn wait<const N: usize>(
             Err(_) => std::thread::sleep(LEFTOVER_POLL_INTERVAL),
         }
     }
+
     for (stream, _) in streams.iter_mut().zip(ready).filter(|(_, ready)| *ready) {
         stream.read();
     }

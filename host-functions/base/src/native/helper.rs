@@ -59,12 +59,14 @@ fn run(
     stdout: Option<OwnedFd>,
 ) -> Result<ProcessReport, HelperError> {
     let deadline = Instant::now() + spec.timeout;
+
     runtime_machine::close_on_exec()
         .map_err(|error| HelperError::other("closing inherited files", error))?;
     // This only fails if the process already leads a group, which keeps it just as separate.
     let _ = setsid();
     set_child_subreaper(Some(getpid()))
         .map_err(|errno| HelperError::other("becoming the subreaper of the program", errno))?;
+
     let sandbox = match &spec.isolation {
         ProcessIsolation::Confined(view) => {
             Some(Sandbox::new(view, spec.root.as_deref().unwrap_or("/".as_ref()))?)
@@ -72,6 +74,7 @@ fn run(
         ProcessIsolation::Free | ProcessIsolation::NoNewRights => None,
     };
     let launched = launch::launch(spec, sandbox.as_ref(), stdout)?;
+
     // A core dump of this process could contain secrets. The program has its own setting.
     let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
     capture::watch(spec, launched, sandbox.as_ref(), host, deadline)

@@ -59,6 +59,7 @@ pub(super) fn launch(
     let (stderr, stderr_end) = pipe()?;
     let (failures, failures_end) = pipe()?;
     let (status, status_end) = pipe()?;
+
     let stdin = standard_input(&spec.stdin)
         .map_err(|error| HelperError::other("storing the program's input", error))?;
     let ends = ChildPipes {
@@ -68,6 +69,7 @@ pub(super) fn launch(
         failures: failures_end,
         status: status_end,
     };
+
     let has_namespace = match (sandbox, &spec.root) {
         (None, None) => false,
         (Some(_), _) => unshare_pid_namespace()
@@ -76,6 +78,7 @@ pub(super) fn launch(
         // See `own_root::enter` for containers that forbid namespaces.
         (None, Some(_)) => unshare_pid_namespace().is_ok(),
     };
+
     let child = fork_and_run(|| {
         if has_namespace {
             run_init(spec, ends, sandbox)
@@ -83,6 +86,7 @@ pub(super) fn launch(
             exec_program(spec, ends, StartLocation::CurrentRoot)
         }
     })?;
+
     let handle = pidfd_open(child, PidfdFlags::empty())
         .map_err(|errno| HelperError::other("watching the program", errno))?;
     Ok(LaunchedProcess {
@@ -174,9 +178,11 @@ fn run_init(spec: &ProcessSpec, ends: ChildPipes, sandbox: Option<&Sandbox<'_>>)
         Ok(sandbox) => sandbox,
         Err(failure) => return report_failure(ends.failures, &failure),
     };
+
     let (Ok(status), Ok(failures)) = (ends.status.try_clone(), ends.failures.try_clone()) else {
         return;
     };
+
     let location = sandbox.as_ref().map_or(StartLocation::Root, StartLocation::Copy);
     match (fork_and_run(|| exec_program(spec, ends, location)), &mut sandbox) {
         (Err(failure), _) => report_failure(failures, &failure),
@@ -264,16 +270,19 @@ fn start(
     // else.
     rustix::process::setsid().map_err(|errno| failed("creating a session", errno))?;
     die_with_parent(ends.failures.as_fd())?;
+
     if matches!(location, StartLocation::CurrentRoot) {
         join_group(spec)?;
         enter_root(spec)?;
     }
+
     match location {
         StartLocation::Copy(sandbox) => sandbox.restrict(|| become_user(spec.identity.as_ref()))?,
         _ => become_user(spec.identity.as_ref())?,
     }
     // The change of user has cleared the signal.
     die_with_parent(ends.failures.as_fd())?;
+
     // The private socket of systemd does not work from another process namespace.
     let use_bus =
         matches!(location, StartLocation::Copy(_)).then_some(("SYSTEMCTL_FORCE_BUS", "1"));
@@ -286,6 +295,7 @@ fn start(
     rustix::process::chdir(spec.directory.as_str()).map_err(|errno| {
         HelperError::start(format!("entering the directory `{}`", spec.directory), errno)
     })?;
+
     let mut command = Command::new(&spec.program);
     command.env_clear().envs(use_bus).stdin(ends.stdin).stdout(ends.stdout).stderr(ends.stderr);
     command.args(spec.arguments.iter().map(|argument| as_os_str(argument)));

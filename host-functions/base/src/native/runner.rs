@@ -110,15 +110,18 @@ impl Runner {
             doing: doing.into(),
             why: error.to_string(),
         };
+
         let mut command = Command::new(&self.helper);
         command.arg(HELPER_ARGUMENT).env_clear().current_dir("/");
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         if passes_stdout {
             command.arg(super::helper::PASS_STDOUT).stderr(io::stdout());
         }
+
         let child =
             command.spawn().map_err(|error| failed("starting the helper process", error))?;
         let mut helper = OwnedChild(child);
+
         // This pipe stays open until the report has arrived. The helper would take its end as the
         // end of the host.
         let mut spec_pipe = helper.0.stdin.take().expect("stdin is a pipe");
@@ -128,11 +131,13 @@ impl Runner {
             .interrupt
             .add(helper.0.id(), spec_pipe.as_fd())
             .map_err(|error| failed("starting the program", error))?;
+
         let reports = helper.0.stdout.take().expect("stdout is a pipe");
         let mut reports =
             TimedOutput { from: reports, until: Instant::now() + spec.timeout + REPORT_GRACE };
         let report: Result<_, HelperError> = receive(&mut reports)
             .map_err(|error| failed("waiting for the report of the helper process", error))?;
+
         drop(running);
         helper.0.wait().map_err(|error| failed("waiting for the helper process to exit", error))?;
         drop(spec_pipe);

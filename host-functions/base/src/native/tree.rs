@@ -48,6 +48,7 @@ pub(super) fn reap(of: Option<Pid>) -> ReapResult {
 pub(super) fn kill_descendants() -> Result<(), usize> {
     let until = Instant::now() + KILL_TIMEOUT;
     stop_descendants();
+
     loop {
         let living = descendants();
         for pid in &living {
@@ -55,6 +56,7 @@ pub(super) fn kill_descendants() -> Result<(), usize> {
             // below.
             let _ = kill_process(*pid, Signal::KILL);
         }
+
         if !reap(None).more {
             return Ok(());
         }

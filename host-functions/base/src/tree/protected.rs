@@ -76,6 +76,7 @@ impl ProtectedObjects {
             root_path: root.path().to_owned(),
             inner: RwLock::new(inner),
         };
+
         let mut inner = protected.inner.write().unwrap_or_else(PoisonError::into_inner);
         for never in KERNEL_DIRECTORIES {
             // Directories that do not exist yet are protected by path only.
@@ -87,6 +88,7 @@ impl ProtectedObjects {
             }
         }
         drop(inner);
+
         protected
     }
 
@@ -100,6 +102,7 @@ impl ProtectedObjects {
         let absolute = std::path::absolute(path)?;
         let name = escape_bytes(absolute.as_os_str().as_bytes());
         let mut inner = self.inner.write().unwrap_or_else(PoisonError::into_inner);
+
         for follow in [OFlags::NOFOLLOW, OFlags::empty()] {
             match rustix::fs::open(
                 &absolute,
@@ -113,6 +116,7 @@ impl ProtectedObjects {
                 Err(errno) => return Err(errno.into()),
             }
         }
+
         let (existing, missing) = real_path(&absolute);
         for directory in existing.ancestors().skip(usize::from(missing.as_os_str().is_empty())) {
             // Under the overlay of a rehearsal, all subvolumes of Btrfs have one identity. The check by path remains there.
@@ -123,12 +127,14 @@ impl ProtectedObjects {
                 inner.ancestors.insert(FileIdentity::of_fd(&fd)?, name.clone());
             }
         }
+
         let root = self.root_path.canonicalize()?;
         if let Ok(relative) = existing.join(missing).strip_prefix(root) {
             let mut on_node = b"/".to_vec();
             on_node.extend_from_slice(relative.as_os_str().as_bytes());
             inner.paths.push(on_node);
         }
+
         Ok(())
     }
 
@@ -175,6 +181,7 @@ impl ProtectedObjects {
             if identity == self.root {
                 return Ok(None);
             }
+
             let here = directory.as_ref().map_or(parent, AsFd::as_fd);
             let up = rustix::fs::openat(
                 here,
@@ -186,9 +193,11 @@ impl ProtectedObjects {
             if above == identity {
                 return Ok(None);
             }
+
             identity = above;
             directory = Some(up);
         }
+
         Err(Errno::NAMETOOLONG)
     }
 

@@ -100,11 +100,13 @@ pub fn open(root: &Root, path: &[u8], flags: OFlags) -> Result<PathTarget, HostC
             },
             Err(errno) => return Err(HostCallError::system(errno, &doing())),
         }
+
         // The path has no links left, but is still not a directory.
         if flags.contains(OFlags::DIRECTORY) && is_not_directory(root, &expanded, flags) {
             return Ok(PathTarget::NotDirectory { at: expanded.clone(), path: expanded });
         }
     }
+
     Err(HostCallError::Busy(format!("{}: the path keeps changing", doing())))
 }
 
@@ -153,6 +155,7 @@ pub fn open_confined(root: &Root, directory: &[u8], path: &[u8]) -> Result<Owned
         }
         _ => HostCallError::system(errno, &doing()),
     };
+
     let outer = open_plain(root.fd(), directory, flags, ResolveFlags::IN_ROOT).map_err(failed)?;
     let rest = match path {
         _ if path == directory => b"/".to_vec(),
@@ -166,6 +169,7 @@ pub fn open_confined(root: &Root, directory: &[u8], path: &[u8]) -> Result<Owned
             )));
         }
     };
+
     open_plain(outer.as_fd(), &rest, flags, ResolveFlags::BENEATH).map_err(failed)
 }
 
@@ -182,6 +186,7 @@ fn open_plain(
 ) -> Result<OwnedFd, Errno> {
     let relative = path.strip_prefix(b"/").unwrap_or(path);
     let relative = if relative.is_empty() { b"." } else { relative };
+
     let mut tries = 0;
     loop {
         match rustix::fs::openat2(
@@ -296,6 +301,7 @@ impl<'r> Walk<'r> {
             }
             Err(errno) => return Err(self.failed(errno)),
         };
+
         let stat = rustix::fs::fstat(&fd).map_err(|errno| self.failed(errno))?;
         match FileType::from_raw_mode(stat.st_mode) {
             FileType::Symlink => {
@@ -340,13 +346,16 @@ impl<'r> Walk<'r> {
             );
             Err(HostCallError::UnsafePath(truncate(text, crate::error::MAX_ERROR_TEXT_BYTES)))
         };
+
         let statfs = rustix::fs::fstatfs(link).map_err(|errno| self.failed(errno))?;
         if statfs.f_type as u64 == PROC_MAGIC {
             return refuse("is on a procfs file system");
         }
+
         if !is_trusted_owner(self.root, owner) {
             return refuse("belongs to neither root nor the user of this process");
         }
+
         let stat = rustix::fs::fstat(directory).map_err(|errno| self.failed(errno))?;
         if !is_trusted_directory(self.root, &stat) {
             refuse("is in a directory that other users can write to")

@@ -58,6 +58,7 @@ impl Root {
         let fd = rustix::fs::open(path, flags, Mode::empty()).map_err(failed)?;
         let identity = FileIdentity::of_fd(&fd).map_err(failed)?;
         let system = rustix::fs::stat("/").map_err(failed)?;
+
         rustix::fs::openat2(
             &fd,
             ".",
@@ -66,10 +67,12 @@ impl Root {
             ResolveFlags::IN_ROOT | ResolveFlags::NO_SYMLINKS,
         )
         .map_err(|errno| RootError::Openat2(errno.into()))?;
+
         let run_as = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
         let capabilities = rustix::thread::capabilities(None).map_err(failed)?;
         let may_set_capabilities = capabilities.effective.contains(CapabilitySet::SETFCAP);
         let is_system = identity == FileIdentity::of(&system);
+
         Ok(Self {
             fd,
             path: path.to_owned(),
@@ -143,10 +146,12 @@ impl Root {
         let doing = format!("reading `{}`", escape_bytes(path));
         let target = resolve::open(self, path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY)?;
         let PathTarget::Opened { fd, .. } = target else { return Ok(None) };
+
         let stat = rustix::fs::fstat(&fd).map_err(|errno| HostCallError::system(errno, &doing))?;
         if FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile {
             return Err(HostCallError::WrongKind(format!("{doing}: it is not a regular file")));
         }
+
         let mut content = Vec::new();
         std::fs::File::from(fd)
             .take(cap + 1)
@@ -157,6 +162,7 @@ impl Root {
                 "{doing}: it exceeds the limit of {cap} bytes"
             )));
         }
+
         Ok(Some(content))
     }
 }

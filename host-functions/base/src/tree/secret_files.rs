@@ -197,6 +197,7 @@ impl SecretFiles {
         if resolved.name.starts_with(STAGING_PREFIX.as_bytes()) {
             return Some(SecretFile::at(resolved.name.clone()));
         }
+
         let identity = FileIdentity::of(stat);
         let is_current = |mark: &&Mark| mark.state != MarkState::Replaced(identity);
         let named = marks
@@ -204,6 +205,7 @@ impl SecretFiles {
             .into_iter()
             .flatten()
             .filter(|mark| mark.is_at(root, resolved));
+
         let has_other_names = stat.st_nlink > 1 || resolved.is_mount_point();
         let is_same = |mark: &&Mark| {
             lookup_entry(root, &mark.file.path)
@@ -211,6 +213,7 @@ impl SecretFiles {
                 .is_some_and(|stat| FileIdentity::of(&stat) == identity)
         };
         let linked = has_other_names.then(|| marks.values().flatten().filter(is_same));
+
         named.chain(linked.into_iter().flatten()).find(is_current).map(|mark| mark.file.clone())
     }
 

@@ -59,6 +59,7 @@ pub(super) fn install_listener(view: &PrivateCopy) -> io::Result<OwnedFd> {
         // Questions about interfaces, as `ifconfig` asks them.
         (libc::SYS_ioctl, rule_matching_all(&[(1, SeccompCmpOp::MaskedEq(!0xff), 0x8900)])),
     ]);
+
     if view.named_paths.is_some() {
         let locking = [
             libc::F_GETLK,
@@ -74,12 +75,14 @@ pub(super) fn install_listener(view: &PrivateCopy) -> io::Result<OwnedFd> {
         rules.extend([(libc::SYS_flock, vec![]), (libc::SYS_fcntl, locking.concat())]);
         rules.extend(PATH_CALLS.iter().map(|(call, ..)| (*call, vec![])));
     }
+
     system_calls::install_listener(rules)
 }
 
 /// Denies the calls that a machine denies, and a few more, to this process and everything that it starts.
 pub(super) fn restrict(view: &PrivateCopy, has_listener: bool) -> Result<(), MachineError> {
     system_calls::restrict()?;
+
     let mut denied = if has_listener { Rules::new() } else { namespace_rules() };
     denied.extend(PROCESS_ACCESS.map(|call| (call, vec![])));
     // The program has the user id of the process that supervises it, and could end it with a limit.
@@ -93,6 +96,7 @@ pub(super) fn restrict(view: &PrivateCopy, has_listener: bool) -> Result<(), Mac
         libc::SYS_seccomp,
         rule_matching_all(&[(1, SeccompCmpOp::MaskedEq(new_listener), new_listener)]),
     );
+
     // The arguments of `clone3` and `openat2` are in memory, where a filter cannot see them. If these calls do
     // not seem to exist, programs use the older ones.
     let mut missing = Rules::from([(libc::SYS_clone3, vec![])]);
@@ -100,6 +104,7 @@ pub(super) fn restrict(view: &PrivateCopy, has_listener: bool) -> Result<(), Mac
         denied.extend(set_id_rules());
         missing.insert(libc::SYS_openat2, vec![]);
     }
+
     install(missing, libc::ENOSYS)?;
     install(denied, libc::EPERM)
 }
@@ -123,6 +128,7 @@ fn set_id_rules() -> Rules {
         #[cfg(target_arch = "x86_64")]
         (libc::SYS_open, 2, Some(1)),
     ];
+
     let has_bits = |index: u8, bits: u64| (index, SeccompCmpOp::MaskedEq(bits), bits);
     let rules = |mode: u8, flags: Option<u8>| {
         let mut rules = Vec::new();
@@ -135,5 +141,6 @@ fn set_id_rules() -> Rules {
         }
         rules
     };
+
     calls.map(|(call, mode, flags)| (call, rules(mode, flags))).into()
 }

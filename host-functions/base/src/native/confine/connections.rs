@@ -107,6 +107,7 @@ impl Listener {
         if polled[0].revents().contains(PollFlags::HUP) {
             return Err(Errno::PIPE);
         }
+
         let data = seccomp_data { nr: 0, arch: 0, instruction_pointer: 0, args: [0; 6] };
         let mut call = seccomp_notif { id: 0, pid: 0, flags: 0, data };
         match request(calls, libc::SECCOMP_IOCTL_NOTIF_RECV, &mut call) {
@@ -114,6 +115,7 @@ impl Listener {
             Err(Errno::NOENT | Errno::INTR) => return Ok(()),
             received => received?,
         };
+
         let answer = match call.data.nr.into() {
             libc::SYS_socket => self.socket(calls, &call),
             libc::SYS_connect => self.connect(&address(&call, 1)),
@@ -137,6 +139,7 @@ impl Listener {
             }
             _ => self.note(BLOCKED_NAMESPACES).and(Err(Errno::PERM)),
         };
+
         let (val, error, flags) = match answer {
             Ok(Some(result)) => (result.into(), 0, 0),
             Ok(None) => (0, 0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
@@ -165,6 +168,7 @@ impl Listener {
             | (libc::AF_INET | libc::AF_INET6, libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => {}
             _ => return self.note(BLOCKED_NETWORK).and(Err(Errno::ACCESS)),
         }
+
         let domain = AddressFamily::from_raw(domain as u16);
         let kind = SocketType::from_raw(kind as u32);
         pass_descriptor(calls, call, &socket_with(domain, kind, flags, None)?, flags).map(Some)
@@ -175,17 +179,20 @@ impl Listener {
         if !self.hides_sockets {
             return self.note(BLOCKED_NETWORK).and(Err(Errno::PERM));
         }
+
         // The id of a process that has ended can be used again. `pass_descriptor` then fails, so it comes after this.
         let writable_proc = new_mount("proc", MountAttrFlags::empty()).or(Err(Errno::PERM))?;
         let flags = OFlags::WRONLY | OFlags::CLOEXEC;
         let memory =
             rustix::fs::openat(writable_proc, format!("{}/mem", call.pid), flags, Mode::empty())?;
+
         let flags = SocketFlags::from_bits_truncate(call.data.args[1] as u32);
         let (first, second) = socketpair(AddressFamily::UNIX, SocketType::DGRAM, flags, None)?;
         let numbers = [
             pass_descriptor(calls, call, &first, flags)?,
             pass_descriptor(calls, call, &second, flags)?,
         ];
+
         rustix::io::pwrite(
             memory,
             numbers.map(RawFd::to_ne_bytes).as_flattened(),

@@ -96,6 +96,7 @@ pub(super) fn enter(
     unshare().confining("creating namespaces")?;
     // The modes of the directories that only the copy has must not depend on the caller.
     rustix::process::umask(Mode::from_raw_mode(0o022));
+
     let table = mount_list().confining("listing the mounts")?;
     // A policy may let a program run without a sandbox if the node cannot make one. Other users must not cause that,
     // so only these errors say so.
@@ -105,28 +106,34 @@ pub(super) fn enter(
         }
         _ => HelperError::other("copying the node's mounts", error),
     })?;
+
     let copy = Root::open(&staged("root", 0)).confining("opening the copy")?;
     // A planned object may take the place of a link on the way to a hidden one.
     let hidden = all_paths(&copy, &view.hidden, root, &table)?;
     let written = planned::make(&copy, &view.objects).confining("showing the planned files")?;
+
     for path in all_paths(&copy, &view.watched, root, &table)? {
         if let (Some(watch), Ok(file)) = (watch, open_in(&copy, path.as_os_str().as_bytes())) {
             watch.add(&file).map_err(|errno| HelperError::other("watching a secret", errno))?;
         }
     }
+
     for path in hidden.iter().filter(|path| !written.contains(path.as_path())) {
         hide(&copy, path)
             .map_err(|error| HelperError::other(format!("hiding `{}`", path.display()), error))?;
     }
+
     if !hosts.is_empty() {
         prepend_hosts(&copy, hosts)
             .map_err(|error| HelperError::other("writing `/etc/hosts`", error))?;
     }
+
     let top = match &view.visible {
         Some(patterns) => visible::select(&copy, patterns, view.writable.is_some()),
         None => copy.fd().try_clone_to_owned(),
     };
     let top = top.map_err(|error| HelperError::other("selecting the granted paths", error))?;
+
     let entered = add_dev_and_proc(&top, view).and_then(|()| mounts::enter_root(top));
     entered.map_err(|error| match error.kind() {
         ErrorKind::StorageFull => HelperError::other("entering the copy", error),
@@ -189,6 +196,7 @@ fn is_absent(errno: Errno) -> bool {
 fn layers(root: &Path, view: &PrivateCopy, table: &[u8]) -> Vec<(PathBuf, Layer)> {
     let overlay = Layer::Overlay(if view.writable.is_some() { READ_ONLY } else { HARMLESS });
     let mut layers = vec![(PathBuf::from("/"), overlay)];
+
     for mount in mount_table::topmost(table) {
         let Ok(path) = mount.point.strip_prefix(root) else { continue };
         let is_kernel = KERNEL_TYPES.contains(&mount.kind.as_str());
@@ -202,11 +210,13 @@ fn layers(root: &Path, view: &PrivateCopy, table: &[u8]) -> Vec<(PathBuf, Layer)
             ));
         }
     }
+
     if let Some(writable) = &view.writable {
         layers.extend(TEMPORARY_DIRECTORIES.map(|path| (path.into(), Layer::Overlay(HARMLESS))));
         layers.extend(writable.iter().map(|path| (path.clone(), Layer::Direct(HARMLESS))));
     }
     layers.extend(view.sockets.iter().map(|path| (path.clone(), Layer::Direct(READ_ONLY))));
+
     // A mount inside a written directory thus lies on top of it, and is read-only like any other.
     layers.sort_by_key(|(path, _)| path.components().count());
     layers
@@ -217,6 +227,7 @@ fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<Vec<Pat
     // The stage hides the node's `/dev`, so everything is cloned before.
     let devices = DEVICES.map(|name| clone_mount(open_path(Path::new("/dev").join(name))?));
     let node = Root::open(root).map_err(io::Error::other)?;
+
     let mut trees = Vec::new();
     for (path, layer) in layers(root, view, table) {
         match open_in(&node, path.as_os_str().as_bytes()).and_then(|file| Ok((fstat(&file)?, file)))
@@ -233,8 +244,10 @@ fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<Vec<Pat
             }
         }
     }
+
     mounts::mount_tmpfs(Path::new(STAGE), HARMLESS, STAGE_OPTIONS)?;
     stage_devices(devices)?;
+
     let mut copy = None;
     let mut without_overlay = Vec::new();
     for (number, (path, layer, kind, tree)) in trees.into_iter().enumerate() {
@@ -252,6 +265,7 @@ fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<Vec<Pat
             }
             _ => (tree, READ_ONLY),
         };
+
         match copy.as_ref().map(|copy| open_in(copy, path.as_os_str().as_bytes())) {
             None => {
                 copy =
@@ -263,6 +277,7 @@ fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<Vec<Pat
         }
         add_flags(&tree, flags)?;
     }
+
     Ok(without_overlay)
 }
 

@@ -128,6 +128,7 @@ impl LookupWatch {
         let &(_, index, usage) =
             PATH_CALLS.iter().find(|(number, ..)| *number == c_long::from(call.data.nr))?;
         let path = absolute_path(call, index)?;
+
         let reads =
             usage == PathUse::Open && call.data.args[index + 1] as c_int & libc::O_PATH == 0;
         let is_named = self.is_named(&path);
@@ -137,6 +138,7 @@ impl LookupWatch {
         if is_routine(&path) && !is_named {
             return None;
         }
+
         let shown = || truncate(escape_bytes(path.as_os_str().as_bytes()), MAX_SHOWN_PATH_BYTES);
         if let Some(real) = self.hidden_object(&path, reads) {
             if is_named || !is_routine(&real) {
@@ -150,6 +152,7 @@ impl LookupWatch {
         {
             self.note(format!("the type and size of the file system at `{}`", shown()), true);
         }
+
         None
     }
 
@@ -210,6 +213,7 @@ impl LookupWatch {
         let object = self.open_on_node(path, OFlags::PATH)?;
         let real = Path::new("/")
             .join(fs::read_link(path_of(&object)).ok()?.strip_prefix(&self.root).ok()?);
+
         if let Some(entry) =
             path.strip_prefix("/proc").ok().and_then(|rest| rest.iter().next()?.to_str())
         {
@@ -220,6 +224,7 @@ impl LookupWatch {
                 return Some(real);
             }
         }
+
         let kind = object.metadata().ok()?.file_type();
         // The sandbox has made `/dev`, the covers of hidden directories, and the parents of granted paths. Elsewhere,
         // the program itself has caused a difference.
@@ -228,6 +233,7 @@ impl LookupWatch {
             let nearest = path.ancestors().find_map(|directory| fs::metadata(directory).ok());
             own_device.is_none() || nearest.map(|nearest| nearest.dev()) == own_device
         };
+
         let is_hidden = match fs::metadata(path) {
             Err(_) => lies_in_own_directory(path) || lies_in_own_directory(&real),
             // `/dev/null` covers a hidden file.

@@ -83,12 +83,14 @@ impl<'v> Sandbox<'v> {
         let spare = || runtime_machine::spare_memory().max(MIN_DEFAULT_MEMORY_BYTES);
         let memory_bytes = view.memory_bytes.unwrap_or_else(spare);
         let groups = ControlGroups::limiting(memory_bytes, MAX_PROCESSES).ok();
+
         let lookups = view
             .named_paths
             .as_ref()
             .map(|named| LookupWatch::new(root, named, view.visible.is_none()));
         let lookups =
             lookups.transpose().map_err(|error| HelperError::other("opening the root", error))?;
+
         Ok(Self {
             view,
             root,
@@ -107,16 +109,19 @@ impl<'v> Sandbox<'v> {
     pub(super) fn enter(&self) -> Result<EnteredSandbox<'_>, HelperError> {
         let view = self.view;
         let _ = runtime_machine::give_way();
+
         let network = PrivateNetwork::new(&view.servers).confining("creating a network")?;
         let without_overlay = copy::enter(self.root, view, &network.hosts, self.watch.as_ref())?;
         // This process too, because `/proc/1/net` shows its network.
         if view.visible.is_some() {
             network.enter().confining("entering the network")?;
         }
+
         // Only now, so that the planned files do not count as memory of the program.
         for mut group in self.groups.iter().flat_map(|(_, files)| files) {
             group.write_all(b"0").confining("entering a control group")?;
         }
+
         Ok(EnteredSandbox {
             sandbox: self,
             network: Arc::new(network),
@@ -155,6 +160,7 @@ impl EnteredSandbox<'_> {
         become_user: impl FnOnce() -> Result<(), HelperError>,
     ) -> Result<(), HelperError> {
         let Sandbox { view, memory_bytes, groups, users, .. } = self.sandbox;
+
         let has_listener = self.channel.offer(calls::install_listener(view).ok());
         // Without a listener, nothing would stop a connection to a socket that the copy still shows.
         if !has_listener && (view.needs_listener || !self.hides_sockets) {
@@ -165,9 +171,11 @@ impl EnteredSandbox<'_> {
         if !has_listener {
             self.network.enter().confining("entering the network")?;
         }
+
         calls::restrict(view, has_listener).confining("installing the seccomp filter")?;
         // This comes after the steps that need the capabilities of the node.
         rights::restrict(users.as_ref(), become_user)?;
+
         // Resource limits count for each process or user, so they only stand in for a control group.
         if groups.is_none() {
             for (resource, limit) in
@@ -178,6 +186,7 @@ impl EnteredSandbox<'_> {
                     .confining("setting resource limits")?;
             }
         }
+
         Ok(())
     }
 

@@ -73,16 +73,19 @@ impl PrivateNetwork {
                 self.hosts += &format!("{of_name} {}\n", server.host);
                 vec![SocketAddr::from((of_name, server.port))]
             });
+
             for (index, own) in own_addresses.into_iter().enumerate() {
                 if self.listeners.iter().any(|(_, address, _)| *address == own) {
                     continue;
                 }
+
                 if let IpAddr::V4(address) = own.ip()
                     && !address.is_loopback()
                     && TcpListener::bind(own).is_err()
                 {
                     runtime_machine::network::add_loopback_address(number, address.into())?;
                 }
+
                 match TcpListener::bind(own) {
                     Ok(listener) => {
                         listener.set_nonblocking(true)?;
@@ -94,6 +97,7 @@ impl PrivateNetwork {
                 }
             }
         }
+
         Ok(self)
     }
 
@@ -104,6 +108,7 @@ impl PrivateNetwork {
         if Arc::strong_count(&self.open_connections) > MAX_CONNECTIONS {
             return Some(Err(Errno::MFILE));
         }
+
         let relay = Arc::clone(self);
         let open = Arc::clone(&self.open_connections);
         let (sender, receiver) = mpsc::channel();
@@ -124,6 +129,7 @@ impl PrivateNetwork {
                 });
             }
         });
+
         Some(spawned.ok().and_then(|_| receiver.recv().ok()).unwrap_or(Err(Errno::AGAIN)))
     }
 

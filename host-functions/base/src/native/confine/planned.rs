@@ -38,9 +38,11 @@ pub(super) fn make<'o>(
     if objects.is_empty() {
         return Ok(written);
     }
+
     for name in UNIT_DIRECTORIES.iter().flat_map(|units| runtime_directories(copy, units)) {
         let _ = make_directories(copy, format!("/run/{name}").as_bytes());
     }
+
     for object in objects {
         match make_object(copy, object) {
             Ok(()) => written.extend(object.content().map(|_| PathBuf::as_path(&object.path))),
@@ -52,6 +54,7 @@ pub(super) fn make<'o>(
             },
         }
     }
+
     Ok(written)
 }
 
@@ -70,6 +73,7 @@ fn make_object(copy: &Root, object: &PlannedObject) -> io::Result<()> {
         PlannedKind::Absent => super::copy::open_in(copy, parent)?,
         _ => make_directories(copy, parent)?,
     };
+
     let found = statat(&parent, name, AtFlags::SYMLINK_NOFOLLOW).ok();
     let stays = matches!(
         (&object.kind, found.map(|found| FileType::from_raw_mode(found.st_mode))),
@@ -79,6 +83,7 @@ fn make_object(copy: &Root, object: &PlannedObject) -> io::Result<()> {
     if found.is_some() && !stays {
         remove(&parent, name)?;
     }
+
     match &object.kind {
         PlannedKind::Absent => return Ok(()),
         PlannedKind::Directory | PlannedKind::File(None) if stays => {}
@@ -91,6 +96,7 @@ fn make_object(copy: &Root, object: &PlannedObject) -> io::Result<()> {
             File::from(file).write_all(content.as_ref().map_or(&[], |content| &content.bytes))?;
         }
     }
+
     let made = open_child(&parent, name)?;
     let owner = object.owner.map(Uid::from_raw);
     let group = object.group.map(Gid::from_raw);

@@ -36,6 +36,7 @@ pub(super) fn restrict(
     };
     entered.and_then(|()| drop_all_but(retained)).confining("entering a user namespace")?;
     become_user()?;
+
     let drop_rest = || {
         clear_ambient_capability_set()?;
         let held = capabilities(None)?.permitted & retained;

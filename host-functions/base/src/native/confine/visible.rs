@@ -26,6 +26,7 @@ pub(super) fn select(copy: &Root, patterns: &[String], is_read_only: bool) -> io
         let mount = clone_mount(&directory)?;
         attach(&mount, directory).map(|()| mount)
     };
+
     let root = own_mount(&stage, 0o755)?;
     for name in ["dev", "proc", "var"] {
         mkdirat(&root, name, Mode::from_raw_mode(0o755))?;
@@ -33,6 +34,7 @@ pub(super) fn select(copy: &Root, patterns: &[String], is_read_only: bool) -> io
     for directory in TEMPORARY_DIRECTORIES {
         own_mount(&stage.join(&directory[1..]), 0o1777)?;
     }
+
     for pattern in patterns {
         match pattern.split('/').filter(|part| !part.is_empty()).collect::<Vec<_>>()[..] {
             ["**"] => [&["*"][..], &["*", "**"]]
@@ -41,6 +43,7 @@ pub(super) fn select(copy: &Root, patterns: &[String], is_read_only: bool) -> io
             ref parts => show(copy.fd(), &root, parts)?,
         }
     }
+
     if is_read_only {
         make_read_only(&root)?;
     }
@@ -64,6 +67,7 @@ fn show(from: impl AsFd, to: &OwnedFd, parts: &[&str]) -> io::Result<()> {
         };
         // An earlier pattern may have shown it.
         let is_new = made != Err(Errno::EXIST) && made.map(|()| true)?;
+
         let target = open_child(to, &name)?;
         match kind {
             FileType::Directory if rest == ["**"] => attach(&clone_tree(&object)?, target)?,
@@ -77,5 +81,6 @@ fn show(from: impl AsFd, to: &OwnedFd, parts: &[&str]) -> io::Result<()> {
             _ => {}
         }
     }
+
     Ok(())
 }

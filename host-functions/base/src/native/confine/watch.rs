@@ -125,6 +125,7 @@ impl<'a> OpenWatch<'a> {
         if !self.denies {
             return;
         }
+
         let queue = Arc::clone(&self.queue);
         let known = self.known();
         let has_denied = Arc::clone(&self.has_denied);
@@ -155,6 +156,7 @@ impl<'a> OpenWatch<'a> {
             let has_denied = self.has_denied.load(Ordering::SeqCst);
             return (has_denied || self.is_complete).then_some(has_denied);
         }
+
         // A known file counts too: under another name, it has another inode in the overlay.
         loop {
             match self.queue.read_events() {
