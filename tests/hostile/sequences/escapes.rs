@@ -930,7 +930,10 @@ resource "scripted" "a" {{
     ] {
         for (ensure, calls) in [("absent", &failure), ("absent", &nothing), ("present", &nothing)] {
             let declared = world.apply(&manifest(domain, key, ensure, calls), "");
-            assert_contains(&declared, "scripted.a");
+            assert_contains(
+                &declared,
+                if domain == "thing" { "scripted.a" } else { "to claim the" },
+            );
             let dropped = world.apply("", "--allow-removals");
             assert_eq!(world.machine.shell(state), before, "{declared}\n{dropped}");
             world.machine.shell("rm -r /var/lib/runtime");
