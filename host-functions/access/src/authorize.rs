@@ -57,13 +57,27 @@ fn check_phase(
     request: &AccessRequest,
 ) -> Result<(), DenialRule> {
     let operation = request.operation;
-    if !context.phase.allows(operation) {
+    if !context.phase.allows(operation) || is_foreign_repair_of_files(context, request) {
         return Err(DenialRule::Phase { phase: context.phase, operation });
     }
     if operation.changes() && !context.intent_open {
         return Err(DenialRule::NoIntent);
     }
     Ok(())
+}
+
+/// A recovery comes before the claims of a run and its record for an undo. So a foreign module may only discard staged files there.
+fn is_foreign_repair_of_files(context: &AuthorizationContext<'_>, request: &AccessRequest) -> bool {
+    let writes_files = |permission: &Permission| match permission {
+        Permission::Path { operation, .. } => operation.access() == crate::Access::Write,
+        Permission::Command { inputs, .. } => !inputs.writes.is_empty(),
+        _ => false,
+    };
+
+    context.phase == crate::Phase::Recover
+        && request.operation == crate::Operation::Change
+        && !context.permissions.grant.builtin
+        && request.permissions.iter().any(writes_files)
 }
 
 fn check_permission(

@@ -201,11 +201,27 @@ fn each_phase_allows_its_own_calls() {
 }
 
 #[test]
+fn only_builtin_module_changes_files_in_recovery() {
+    let link = files::make_symlink(&path("/etc/motd"), b"issue", Attributes::default());
+    for is_builtin in [true, false] {
+        let mut permissions = all_for("make-symlink");
+        Arc::make_mut(&mut permissions.grant).builtin = is_builtin;
+
+        let refusal = authorize_in(&permissions, Phase::Recover, true, &link).err();
+        let is_too_early =
+            refusal.is_some_and(|denial| matches!(denial.rule, DenialRule::Phase { .. }));
+        assert_eq!(is_too_early, !is_builtin);
+    }
+}
+
+#[test]
 fn change_requires_open_intent() {
     for (name, call) in calls() {
-        // Shared actions are allowed in the perform phase only.
-        let phase =
-            if call.operation == Operation::Maintenance { Phase::Perform } else { Phase::Recover };
+        let phase = match call.operation {
+            Operation::Maintenance => Phase::Perform,
+            Operation::Change => Phase::Apply,
+            _ => Phase::Recover,
+        };
         let without = authorize_in(&all_for(name), phase, false, &call);
         if call.operation.changes() {
             assert_eq!(without.unwrap_err().rule, DenialRule::NoIntent, "{name}");

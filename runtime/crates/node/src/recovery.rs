@@ -54,7 +54,8 @@ pub fn recover(request: &NodeRequest, accepted: &[ResourceId]) -> Result<Recover
         at: now_unix_ms(),
     })?;
 
-    let (mut store, mut recovery) = settle_open(store, &id, None, admitted.as_ref(), context)?;
+    let (mut store, mut recovery) =
+        settle_open(store, &id, None, admitted.as_ref(), (request, context))?;
     for intent in store
         .view()
         .open_intents(None)?
@@ -102,7 +103,8 @@ pub(crate) fn settle(
         let unresolved = interrupted_resources(&session.state.view().open_intents(Some(owner))?);
         return Ok(apply::SettledIntents { unresolved, ..Default::default() });
     };
-    let (store, settled) = settle_open(store, id, Some(owner), admitted, &session.context)?;
+    let (store, settled) =
+        settle_open(store, id, Some(owner), admitted, (session.request, &session.context))?;
     session.state.put_back(store);
     Ok(settled)
 }
@@ -113,15 +115,18 @@ fn settle_open(
     id: &RunId,
     owner: Option<&OwnerName>,
     admitted: Option<&AdmittedBundle>,
-    context: &RunContext,
+    (request, context): (&NodeRequest, &RunContext),
 ) -> Result<(Store, apply::SettledIntents), NodeError> {
     let open = store.view().open_intents(owner)?;
     if open.is_empty() {
         return Ok((store, apply::SettledIntents::default()));
     }
 
-    let known =
-        modules_for(&open, admitted, context).map_err(|error| end_early(&mut store, id, error))?;
+    // A recovery can make links and move secrets, and the run may end before it takes its claims.
+    let known = context
+        .persist_marks(&request.state_dir)
+        .and_then(|()| modules_for(&open, admitted, context))
+        .map_err(|error| end_early(&mut store, id, error))?;
     let modules = apply::RecoveryModules { types: &known.modules, providers: &known.providers };
 
     let journal = Journal::start(store, id.clone()).map_err(NodeError::Thread)?;
