@@ -942,6 +942,27 @@ resource "scripted" "a" {{
 }
 
 #[test]
+fn link_gives_module_no_claim_outside_its_grant() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.shell("ln -s /data/0/app /data/0/app/own/up");
+    let policy = world.machine.read(POLICY);
+    let only_own = r#"write = ["/data/*/app/own/**", "#;
+    world.machine.write(POLICY, policy.replacen(r#"write = ["/data/*/app/**", "#, only_own, 1));
+    let claim = json!([{ "domain": "path", "key": "bytes:/data/0/app/own/up/rule", "part": null }]);
+    let module = format!(
+        r#"module "scripted" {{ source = "./scripted.wasm" }}
+resource "scripted" "a" {{ effects = {} }}
+"#,
+        quoted(&claim.to_string())
+    );
+
+    let _ =
+        world.apply(&file("rule", r#"content = "a"; meta { removed = "delete" }"#), "").success();
+    let _ = world.apply(&module, "--allow-removals").success();
+    assert!(!world.machine.has("/data/0/app/rule"));
+}
+
+#[test]
 fn copies_for_module_leave_room_for_rollback() {
     let replace = |number| replace_file(&format!("sparse{number}"));
     let case = case(Mounts::None, (0..4).flat_map(replace));

@@ -52,7 +52,7 @@ impl RunClaims {
                 }
             };
 
-            directories.add_claims(node, &mut claims);
+            directories.add_granted_claims(node, (admitted, &resource.id.type_name), &mut claims);
             let mut taken = ResourceClaims {
                 resource: resource.id.clone(),
                 claims,

@@ -16,7 +16,7 @@ use runtime_state::journal::ResourceRecord;
 
 use super::gather::Undeclared;
 use super::history::{ClaimsOf, own_claim};
-use super::old_objects::{old_object_address, with_real_paths};
+use super::old_objects::{old_object_address, with_granted_paths};
 use crate::admission::AdmittedBundle;
 use crate::error::NodeError;
 
@@ -148,7 +148,12 @@ impl GatedAccess {
         let declared = LazyCell::new(|| {
             resources
                 .iter()
-                .map(|resource| (&resource.id, with_real_paths(node, resource.all_claims())))
+                .map(|resource| {
+                    (
+                        &resource.id,
+                        with_granted_paths(node, (admitted, resource), resource.all_claims()),
+                    )
+                })
                 .collect::<Vec<_>>()
         });
 

@@ -21,7 +21,7 @@ use super::commands;
 use super::decide::{Account, Departure, Fate, Heir, Membership, decide};
 use super::history::RunTimes;
 use super::history::{ClaimsOf, LastApply, own_claim};
-use super::old_objects::{content_claims, heirs, may_be_respelled, with_real_paths};
+use super::old_objects::{content_claims, heirs, may_be_respelled, with_granted_paths};
 use crate::admission::{AdmittedBundle, AdmittedModule};
 
 /// An object whose resource is no longer declared.
@@ -73,12 +73,16 @@ impl<'r> Survey<'r> {
         let resources = &admitted.catalog.resources;
         let declared = resources
             .iter()
-            .flat_map(|resource| with_real_paths(node, resource.all_claims()))
+            .flat_map(|resource| {
+                with_granted_paths(node, (admitted, resource), resource.all_claims())
+            })
             .collect();
-        let contents = with_real_paths(
-            node,
-            resources.iter().flat_map(|resource| content_claims(admitted, resource)),
-        );
+        let contents = resources
+            .iter()
+            .flat_map(|resource| {
+                with_granted_paths(node, (admitted, resource), content_claims(admitted, resource))
+            })
+            .collect();
         let renamed = heirs(admitted, own, |id| recorded.contains_key(id));
 
         Self {

@@ -229,6 +229,18 @@ pub(crate) fn with_real_paths<'c>(
     claims
 }
 
+/// The same for claims of a declared resource, which may be that of a foreign module.
+pub(super) fn with_granted_paths<'c>(
+    node: &Node,
+    (admitted, resource): (&AdmittedBundle, &Resource),
+    claims: impl IntoIterator<Item = &'c Claim>,
+) -> Vec<Claim> {
+    let mut claims = claims.into_iter().cloned().collect();
+    let holder = (admitted, &resource.id.type_name);
+    RealDirectories::default().add_granted_claims(node, holder, &mut claims);
+    claims
+}
+
 /// Returns the claims that decide what is in a file. Others only set its owner and mode, or fill a
 /// directory above it.
 pub(crate) fn content_claims<'r>(

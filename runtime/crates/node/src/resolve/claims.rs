@@ -30,6 +30,30 @@ const TREE_SUFFIX: &[u8] = b"/**";
 pub struct RealDirectories(BTreeMap<Vec<u8>, Option<Vec<u8>>>);
 
 impl RealDirectories {
+    /// Like [`Self::add_claims`], but a link gives a foreign module or provider no claim outside its grant. Such a claim
+    /// could keep a file from its deletion, or from a rollback.
+    pub fn add_granted_claims(
+        &mut self,
+        node: &Node,
+        (admitted, type_name): (&AdmittedBundle, &TypeName),
+        claims: &mut Vec<Claim>,
+    ) {
+        let declared_count = claims.len();
+        self.add_claims(node, claims);
+        if claims.len() == declared_count || !admitted.is_foreign(type_name) {
+            return;
+        }
+
+        let providers = admitted.providers.get(type_name).into_iter().flat_map(BTreeMap::values);
+        let of_type = admitted.modules.get(type_name).map(|module| &module.grant);
+        let grants = providers.map(|provider| &provider.grant).chain(of_type);
+        let foreign: Vec<_> = grants.filter(|grant| !grant.builtin).collect();
+
+        let mut real = claims.split_off(declared_count);
+        real.retain(|claim| foreign.iter().any(|grant| grant.files.may_write(&claim.key.0, false)));
+        claims.extend(real);
+    }
+
     /// Adds claims on the real paths to the claims of a resource.
     pub fn add_claims(&mut self, node: &Node, claims: &mut Vec<Claim>) {
         let mut real_claim = |claim: &Claim| {

@@ -7,7 +7,7 @@ use host_access::PATH;
 use host_drivers::accounts::User;
 use host_functions::retire::{Account, DeletedAccount, Retirement, is_service};
 use runtime_engine::{CheckResult, canonical_json};
-use runtime_model::catalog::{Claim, Control, DeclaredProgram, REST_QUALIFIER};
+use runtime_model::catalog::{Claim, Control, DeclaredProgram, REST_QUALIFIER, Resource};
 use runtime_model::ids::ResourceId;
 use runtime_model::key::Key;
 use runtime_model::rehearsal::Facility;
@@ -145,7 +145,9 @@ impl ResourceTurn<'_> {
         };
         self.resolved.claims().next()?;
         // If a resource has only some of the claims, such as one of two keys, the rest must still go.
-        let mut others = self.resolved.other_resources();
+        // A foreign module could name any file through a link.
+        let is_builtin = |other: &&Resource| self.run.modules[&other.id.type_name].is_builtin();
+        let mut others = self.resolved.other_resources().filter(is_builtin);
         let heir = others.find(|other| {
             self.resolved.claims().all(|old| other.all_claims().any(|new| is_same(old, new)))
         })?;
