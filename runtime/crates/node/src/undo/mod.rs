@@ -769,8 +769,11 @@ impl<'l> Selection<'l> {
 
         // A part of a file belongs to another manifest only if that has changed the file, which the
         // undo sees by itself.
+        // After a lock-out, no other manifest can have applied anything since, and none may keep the operator out.
         let others = holdings.iter().filter(|holding| {
-            holding.owner != self.target.header.owner && holding.held.claim.qualifier.is_empty()
+            self.cause != UndoCause::LockOut
+                && holding.owner != self.target.header.owner
+                && holding.held.claim.qualifier.is_empty()
         });
         let others: BTreeMap<_, _> = others
             .map(|holding| {
