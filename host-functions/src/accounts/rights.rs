@@ -270,11 +270,13 @@ impl Node {
         rights
     }
 
-    /// Returns the paths in `/etc/sudoers.d`.
+    /// Returns the paths in `/etc/sudoers.d` that sudo reads. It skips backups, such as `admins.bak`.
     pub(crate) fn included_sudo_files(&self) -> Vec<Vec<u8>> {
         match resolve::open_directory(self.root(), b"/etc/sudoers.d") {
             Ok(PathTarget::Opened { fd, path }) => {
-                resolve::entries(fd, "*").iter().map(|name| join(&path, name)).collect()
+                let mut names = resolve::entries(fd, "*");
+                names.retain(|name| !name.contains(&b'.') && !name.ends_with(b"~"));
+                names.iter().map(|name| join(&path, name)).collect()
             }
             _ => Vec::new(),
         }
