@@ -208,39 +208,62 @@ fn sudo_commands(line: &str) -> Vec<(String, String)> {
     }
 
     // The last word before `=` lists the hosts, or is the name of the alias.
-    let words: Vec<&str> = head.split([' ', '\t', ',']).filter(|word| !word.is_empty()).collect();
-    let subjects = match &words[..] {
-        [kind, alias] if kind.ends_with("_Alias") => std::slice::from_ref(alias),
-        [subjects @ .., _hosts] => subjects,
-        [] => &[],
+    let head = head.split(',').map(str::trim).collect::<Vec<_>>().join(",");
+    let (subjects, hosts) = match head.split_whitespace().collect::<Vec<_>>()[..] {
+        [kind, alias] if kind.ends_with("_Alias") => (alias.to_owned(), ""),
+        [ref subjects @ .., hosts] => (subjects.join(" "), hosts),
+        [] => return Vec::new(),
     };
 
-    // `(ALL)` and `(ALL:ALL)` are the same to most people, so the target does not count.
-    let commands = match commands.trim_start().strip_prefix('(') {
-        Some(rest) => rest.split_once(')').map_or(rest, |(_, commands)| commands),
-        None => commands,
-    };
+    let allowed = allowed_commands(hosts, commands);
+    let mut pairs = Vec::new();
+    for subject in subjects.split(',') {
+        pairs.extend(allowed.iter().map(|command| (subject.to_owned(), command.clone())));
+    }
+    pairs
+}
+
+/// Returns each command of a list of sudoers, and once more with each of its hosts, target users and `NOPASSWD`. So a rule
+/// that gets narrower in any of them loses an item.
+fn allowed_commands(hosts: &str, mut list: &str) -> Vec<String> {
+    // Targets and tags hold for the following commands too.
+    let mut targets = "root";
+    let mut needs_password = true;
     let mut allowed = Vec::new();
-    for command in commands.split(',') {
-        let (tags, words): (Vec<&str>, Vec<&str>) = command
+
+    while !list.is_empty() {
+        if let Some((inside, rest)) =
+            list.trim_start().strip_prefix('(').and_then(|rest| rest.split_once(')'))
+        {
+            // `(ALL)` and `(ALL:ALL)` are the same to most people, so the groups count only by themselves.
+            targets = inside.split(':').find(|names| !names.trim().is_empty()).unwrap_or_default();
+            list = rest;
+        }
+        let (item, rest) = list.split_once(',').unwrap_or((list, ""));
+        list = rest;
+
+        let (tags, words): (Vec<&str>, Vec<&str>) = item
             .split_inclusive(':')
             .flat_map(str::split_whitespace)
             .partition(|word| word.ends_with(':') && !word.contains(char::is_lowercase));
+        if let Some(tag) = tags.iter().rfind(|tag| tag.ends_with("PASSWD:")) {
+            needs_password = *tag == "PASSWD:";
+        }
         let command = words.join(" ");
         if command.is_empty() || command.starts_with('!') {
             continue;
         }
-        if tags.contains(&"NOPASSWD:") {
+
+        let users = targets.split(',').map(str::trim);
+        let root = users.clone().any(|user| user == "ALL").then_some("root");
+        allowed.extend(users.chain(root).map(|user| format!("as {user}: {command}")));
+        allowed.extend(hosts.split(',').map(|host| format!("on {host}: {command}")));
+        if !needs_password {
             allowed.push(format!("NOPASSWD: {command}"));
         }
         allowed.push(command);
     }
-
-    let mut pairs = Vec::new();
-    for subject in subjects {
-        pairs.extend(allowed.iter().map(|command| ((*subject).to_owned(), command.clone())));
-    }
-    pairs
+    allowed
 }
 
 impl Node {
@@ -381,6 +404,17 @@ mod tests {
             (sudo, "bob ALL=(ALL) NOPASSWD: ALL", "bob ALL=(ALL) ALL", true),
             (sudo, "bob ALL=(ALL) ALL", "bob ALL = (ALL:ALL) NOPASSWD:ALL # new", false),
             (sudo, "bob ALL= /bin/ls", "bob ALL= /bin/df, \\\n /bin/ls", false),
+            (sudo, "bob ALL=(ALL) ALL", "bob ALL=(www-data) ALL", true),
+            (sudo, "bob ALL= /bin/ls", "bob ALL=(ALL) /bin/ls", false),
+            (sudo, "bob ALL=(root, app) ALL", "bob ALL=(app) ALL", true),
+            (sudo, "bob ALL=(ALL) ALL", "bob web2=(ALL) ALL", true),
+            (sudo, "bob web1, web2 = ALL", "bob web1 = ALL", true),
+            (
+                sudo,
+                "bob ALL= NOPASSWD: /bin/ls, ALL",
+                "bob ALL= NOPASSWD: /bin/ls, PASSWD: ALL",
+                true,
+            ),
             (sudo, "User_Alias OPS = ada, bob", "User_Alias OPS = ada", true),
             (sudo, "#1501 ALL=(ALL) ALL", "", true),
             (sudo, "Defaults umask=077", "", false),
