@@ -34,6 +34,11 @@ pages x y | site blog; exits 0 blog apply; exits 0 shop apply; if id deploy; the
 exits 1 blog apply --allow-older; says 'run `chown -R deploy: /home/deploy`'
 chown -R deploy: /home/deploy; exits 0 blog apply --allow-older; login
 
+# The revocation of a key counts although its owner has deleted the key first.
+cp site.hcl with-key; : > /home/deploy/.ssh/authorized_keys
+sed -i 's/^user = "deploy"$/&\nensure = "absent"/' site.hcl; exits 0 blog apply
+mv with-key site.hcl; exits 4 blog apply; says 'gives back access'; exits 0 blog apply --allow-older
+
 # The runs of one project use up the records of another.
 for number in $(seq 10); do { pages a; file b $number; } | site shop; exits 0 shop apply; done
 exits 64 blog undo; says 'of `blog` can no longer be rolled back'

@@ -14,7 +14,7 @@ use host_base::assets::AssetSource;
 use host_base::native::PlannedKind;
 use host_functions::accounts::rights::{Right, RightSource, declared_rights, may_list_rights};
 use host_functions::{HostContext, Node};
-use runtime_engine::{Attempt, CheckResult, LifecycleContext, RequiredChanges};
+use runtime_engine::{Attempt, CheckResult, GuestChange, LifecycleContext, RequiredChanges};
 use runtime_model::author::{Commit, RunAuthor};
 use runtime_model::catalog::{Access, Catalog, Effect};
 use runtime_model::ids::OwnerName;
@@ -312,7 +312,7 @@ impl Revocations {
         &self,
         node: &Node,
         resource: &ResolvedResource,
-        needed: &RequiredChanges,
+        changes: &[GuestChange],
         written_files: impl Iterator<Item = &'p [u8]>,
         declared: Option<&Access>,
     ) -> bool {
@@ -364,7 +364,7 @@ impl Revocations {
                 && right.is_state
                 && accounts.contains(name)
             {
-                for change in &needed.changes {
+                for change in changes {
                     let Some(before) = &change.before else { continue };
                     let setting = Right::setting(name, &change.attribute, &before.to_string());
                     has_news |= record.earlier_settings.insert(self.digest(&setting));

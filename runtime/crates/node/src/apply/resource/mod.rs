@@ -492,6 +492,7 @@ impl<'a> ResourceTurn<'a> {
         self.outputs.clone_from(&reading.outputs);
         self.warn_of_foreign_object();
         self.warn_of_earlier_command();
+        self.note_dropped_access();
         let refreshable = reading.refreshable;
         self.record_unchanged(reading)?;
         self.refresh_in_sync(attempt, refreshable, context).await
@@ -551,9 +552,7 @@ impl<'a> ResourceTurn<'a> {
             return Err(self.check_refusal(error.to_string(), error.hint()));
         }
 
-        // The records have no limit of size, and a module with less reach than root chooses its paths and their content.
-        let grant = &self.resolved.permissions().grant;
-        if !grant.builtin && !runtime_policy::Reach::of(grant).is_root() {
+        if !self.may_record_rights() {
             return Ok(());
         }
 
@@ -562,10 +561,34 @@ impl<'a> ResourceTurn<'a> {
         let files = self.written_files.iter().map(|path| path.0.as_slice()).chain(planned);
         let declared = self.recorded().and_then(|record| record.removal.access.as_deref());
 
-        if revocations.note_rights_at_stake(node, self.resolved, needed, files, declared) {
+        if revocations.note_rights_at_stake(node, self.resolved, &needed.changes, files, declared) {
             attempt.host().record_own_login();
         }
         Ok(())
+    }
+
+    /// The records have no limit of size, and a module with less reach than root chooses its paths and their content.
+    fn may_record_rights(&self) -> bool {
+        let grant = &self.resolved.admitted().grant;
+        grant.builtin || runtime_policy::Reach::of(grant).is_root()
+    }
+
+    /// Notes the keys and rules that the resource no longer gives. Their owner may have deleted them first, so that nothing changes.
+    fn note_dropped_access(&self) {
+        let declared = self.recorded().and_then(|record| record.removal.access.as_deref());
+        let is_dropped =
+            declared.is_some() && (self.is_absent() || declared != self.resolved.access());
+        if self.run.mode == RunMode::Apply && is_dropped && self.may_record_rights() {
+            let paths = self.resolved.claims().filter(|claim| claim.domain == PATH);
+            let files = paths.map(|claim| claim.key.0.as_slice());
+            self.run.revocations.note_rights_at_stake(
+                &self.run.node,
+                self.resolved,
+                &[],
+                files,
+                declared,
+            );
+        }
     }
 
     /// Returns the verdict on a change that the host would have to deny halfway.
