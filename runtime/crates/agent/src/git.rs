@@ -12,7 +12,7 @@ use runtime_command::program;
 use runtime_controller::git::is_commit_id;
 use runtime_controller::manifest::LOCK_FILE;
 use runtime_controller::{export_commit, git_command, manifest_directory};
-use runtime_distribution::DistributionError;
+use runtime_distribution::{DistributionError, unix_time};
 use runtime_model::project::OriginDigest;
 use serde_json::Value as Json;
 
@@ -177,7 +177,8 @@ impl GitSource {
         let time = self.git(agent, &log, LISTING_TIMEOUT)?;
         let seconds: Option<i64> = time.lines().last().and_then(|line| line.parse().ok());
         // git counts whole seconds, and a revocation in the same second may have come first.
-        let committed_at = seconds.unwrap_or_default().saturating_mul(1_000).saturating_add(999);
+        // A date in the future would overrule each later revocation.
+        let committed_at = seconds.unwrap_or_default().clamp(0, unix_time()) * 1_000 + 999;
 
         // A manifest in the top directory has the name of that directory, as in a clone.
         let name = self
