@@ -15,11 +15,12 @@ pub const CELLS: usize = 12;
 const RUNS: usize = 2;
 
 /// Interfaces in which a contained module can do most. They get most calls.
-const FAVOURITE_INTERFACES: [&str; 10] = [
+const FAVOURITE_INTERFACES: [&str; 11] = [
     "files",
     "files",
     "files",
     "files",
+    "backups",
     "processes",
     "archives",
     "permissions",
@@ -321,7 +322,7 @@ impl Generator<'_> {
             ("packages" | "upgrades", "name") => &["bash", "bash", "curl"],
             ("packages", "architecture") => &["all"],
             ("systemd", _) => &["victim.service", "victim.service", "docker.service"],
-            ("openrc", _) => &["victim"],
+            ("openrc", _) => &["victim", "docker"],
             ("accounts" | "logins" | "tools", _) => &["mallory", "mallory", "root", "eve"],
             _ => &["0", "1"],
         };

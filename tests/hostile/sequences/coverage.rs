@@ -64,7 +64,6 @@ const NEVER_DENIED: &[&str] = &[
     "accounts#read-group",
     "accounts#read-user",
     "accounts#users-of-directory",
-    "backups#commit-keeping",
     "containers#inspect",
 ];
 
