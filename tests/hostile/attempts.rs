@@ -183,7 +183,7 @@ async fn attempt(
         Err(error) => return CallResult { log: Vec::new(), ended: Err(error.to_string()) },
     };
     let answer = call(&mut attempt, place, desired).await;
-    let log = attempt.host().take_log();
+    let log = attempt.host().take_log().into_iter().map(|line| line.text).collect();
     CallResult { log, ended: answer.map_err(|error| error.to_string()) }
 }
 

@@ -210,7 +210,7 @@ fn handles_and_log_are_bounded() {
         ["leak-handles@check", "flood-log@check", "leak-handles@apply", "flood-log@apply"]
     {
         let ended = apply(&manifest(behaviour));
-        let log: usize = ended.it().log.iter().map(String::len).sum();
+        let log: usize = ended.it().log.iter().map(|entry| entry.to_string().len()).sum();
         assert!(log <= 64 << 10, "{behaviour}: {log} bytes");
         ended.assert_others_converge();
     }

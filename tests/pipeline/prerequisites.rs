@@ -57,7 +57,7 @@ fn shared_action_runs_before_change() {
     let (report, entries) = apply(&node, 1);
     assert_all(&report, Outcome::Changed);
     assert_eq!(of(&report, "refreshable.a").prerequisites, ["refreshable.reload.v1"]);
-    assert_eq!(of(&report, "refreshable.a").log, ["reloaded"]);
+    assert_eq!(of(&report, "refreshable.a").log, ["reloaded".to_owned().into()]);
     assert_eq!(of(&report, "refreshable.b").prerequisites, [""; 0], "its own check came later");
     let own: Vec<&String> =
         entries.iter().filter(|entry| entry.ends_with("refreshable.a")).collect();

@@ -311,8 +311,9 @@ fn sensitive_option_is_never_reported() {
 fn plan_warns_when_applied_option_becomes_sensitive() {
     let (node, _) = applied(&options("note = \"needle-7\""));
     let has_warning = |report: &Report| {
-        let log = &of(report, "gadget.it").log;
-        log.iter().any(|line| line.contains("`note` was not sensitive in the last run"))
+        of(report, "gadget.it")
+            .warnings()
+            .any(|line| line.contains("`note` was not sensitive in the last run"))
     };
     assert!(!has_warning(&node.noop("site")));
     node.compile("site", &options("note = sensitive(\"needle-7\")"));

@@ -56,14 +56,9 @@ impl LogBook {
         &self.lines
     }
 
-    /// Removes all messages and returns those for the operator. Warnings get a prefix.
-    pub(crate) fn take_operator_messages(&mut self) -> Vec<String> {
-        let format_line = |line: Line| match line.level {
-            Level::Debug => None,
-            Level::Info => Some(line.text),
-            Level::Warning => Some(format!("warning: {}", line.text)),
-        };
-        std::mem::take(&mut self.lines).into_iter().filter_map(format_line).collect()
+    /// Removes all messages and returns those for the operator.
+    pub(crate) fn take_operator_messages(&mut self) -> Vec<Line> {
+        self.lines.drain(..).filter(|line| line.level != Level::Debug).collect()
     }
 
     /// Adds the messages of a provider, which are already escaped.
@@ -131,7 +126,8 @@ mod tests {
         for (level, text) in [(Level::Debug, "a"), (Level::Info, "b"), (Level::Warning, "c")] {
             book.add(level, text);
         }
-        assert_eq!(book.take_operator_messages(), ["b", "warning: c"]);
+        let levels: Vec<_> = book.take_operator_messages().iter().map(|line| line.level).collect();
+        assert_eq!(levels, [Level::Info, Level::Warning]);
         assert!(book.take_operator_messages().is_empty());
         for _ in 0..100 {
             book.add(Level::Info, &"x".repeat(MAX_MESSAGE_BYTES));

@@ -333,7 +333,7 @@ impl HostContext {
 
     /// Removes and returns the guest's messages for the operator, oldest first. Debug messages
     /// only go to `tracing`. The size limit still counts the removed messages.
-    pub fn take_log(&mut self) -> Vec<String> {
+    pub fn take_log(&mut self) -> Vec<crate::log::Line> {
         self.log.take_operator_messages()
     }
 

@@ -88,8 +88,7 @@ fn count(reports: &[Report], name: &str, answer: &str) -> u32 {
     let begin = format!("{name} {answer}: ");
     let lines = reports.iter().flat_map(|report| &of(report, "hostile.it").log);
     lines
-        .filter_map(|line| line.strip_prefix(&begin))
-        .map(|count| count.parse::<u32>().unwrap())
+        .filter_map(|entry| Some(entry.to_string().strip_prefix(&begin)?.parse::<u32>().unwrap()))
         .sum()
 }
 

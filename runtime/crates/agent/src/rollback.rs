@@ -1,7 +1,7 @@
 //! Undoes the runs of the releases that an operator has rolled back.
 
 use runtime_model::error::ErrorKind;
-use runtime_model::report::{Outcome, Report};
+use runtime_model::report::{Outcome, Report, ResourceReport};
 use runtime_node::NodeError;
 
 use crate::run::AgentRun;
@@ -99,6 +99,5 @@ impl AgentRun<'_> {
 }
 
 pub(crate) fn restored_access(undo: &Report) -> Vec<String> {
-    let lines = undo.resources.iter().flat_map(|resource| &resource.log);
-    lines.filter_map(|line| line.strip_prefix("warning: ")).map(str::to_owned).collect()
+    undo.resources.iter().flat_map(ResourceReport::warnings).map(str::to_owned).collect()
 }

@@ -3,6 +3,7 @@
 //! Exactly one version of the JSON form is supported. See docs/formats/report.md.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -244,7 +245,7 @@ pub struct ResourceReport {
     /// Error, if the resource failed.
     pub failure: Option<Failure>,
     /// Log messages of the module, at most 64 KiB.
-    pub log: Vec<String>,
+    pub log: Vec<LogEntry>,
     /// Duration of the attempt, in microseconds.
     pub duration_us: u64,
     /// Limits and memory use of the attempt. `None` without an attempt.
@@ -262,9 +263,12 @@ impl ResourceReport {
         (self.outcome, self.action) == (Outcome::Stuck, Action::Delete)
     }
 
-    /// Returns true if its module logged a warning.
-    pub fn has_warning(&self) -> bool {
-        self.log.iter().any(|line| is_warning(line))
+    /// Returns the texts of the warnings in its log.
+    pub fn warnings(&self) -> impl Iterator<Item = &str> {
+        self.log.iter().filter_map(|entry| match entry {
+            LogEntry::Warning(text) => Some(text.as_str()),
+            LogEntry::Info(_) => None,
+        })
     }
 
     /// Calls `edit` with every text that came from the node or from a module.
@@ -274,7 +278,10 @@ impl ResourceReport {
             before.iter_mut().chain(after).for_each(|value| edit_json(value, edit));
             std::iter::once(reason).chain(diff).for_each(&mut *edit);
         }
-        reason.iter_mut().chain(incomplete_preview).chain(log).for_each(&mut *edit);
+        reason.iter_mut().chain(incomplete_preview).for_each(&mut *edit);
+        for LogEntry::Info(text) | LogEntry::Warning(text) in log {
+            edit(text);
+        }
         health.iter_mut().filter_map(|health| health.message.as_mut()).for_each(&mut *edit);
         if let Some(Failure { message, hint, .. }) = failure {
             std::iter::once(message).chain(hint).for_each(edit);
@@ -310,9 +317,38 @@ impl ResourceReport {
     }
 }
 
-/// Returns true if a line of a resource's log has the level of a warning.
-pub fn is_warning(line: &str) -> bool {
-    line.starts_with("warning: ")
+/// Message in the log of a resource. In JSON it is one string, which has a prefix for a warning.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub enum LogEntry {
+    Info(String),
+    Warning(String),
+}
+
+const WARNING_PREFIX: &str = "warning: ";
+
+impl fmt::Display for LogEntry {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Info(text) => formatter.write_str(text),
+            Self::Warning(text) => write!(formatter, "{WARNING_PREFIX}{text}"),
+        }
+    }
+}
+
+impl From<String> for LogEntry {
+    fn from(line: String) -> Self {
+        match line.strip_prefix(WARNING_PREFIX) {
+            Some(text) => Self::Warning(text.to_owned()),
+            None => Self::Info(line),
+        }
+    }
+}
+
+impl From<LogEntry> for String {
+    fn from(entry: LogEntry) -> Self {
+        entry.to_string()
+    }
 }
 
 fn edit_json(json: &mut Json, edit: &mut dyn FnMut(&mut String)) {

@@ -66,7 +66,7 @@ pub(super) fn render(
         lines.push(labelled(palette.dim, "module:", &describe_module(resource, module)));
         lines.extend(resource_usage(resource).map(|words| labelled(palette.dim, "used:", &words)));
     }
-    for message in resource.log.iter().flat_map(|message| block(message)) {
+    for message in resource.log.iter().flat_map(|entry| block(&entry.to_string())) {
         lines.push(labelled(palette.dim, "log:", &message));
     }
     lines

@@ -131,7 +131,7 @@ pub fn failed() -> ResourceReport {
     ResourceReport {
         limits: Some(limits()),
         failure: Some(failure()),
-        log: vec!["writing\nstill writing".to_owned()],
+        log: vec!["writing\nstill writing".to_owned().into()],
         ..resource("file.slow", Outcome::Failed, Action::Update)
     }
 }

@@ -96,7 +96,7 @@ fn finding_blocks(report: &Report, view: &ReportStyle) -> Vec<Vec<String>> {
 fn resource_blocks(report: &Report, view: &ReportStyle, with_gated: bool) -> Vec<Vec<String>> {
     let is_visible = |resource: &&ResourceReport| match resource.outcome {
         _ if view.details => true,
-        Outcome::Unchanged => resource.drift || resource.has_warning(),
+        Outcome::Unchanged => resource.drift || resource.warnings().next().is_some(),
         Outcome::Skipped => with_gated || !resource.is_unselected,
         Outcome::LeftOut => !resource.is_unselected || resource.refresh.is_some(),
         _ => true,

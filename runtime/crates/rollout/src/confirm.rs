@@ -90,7 +90,7 @@ impl HostRun<'_> {
         };
         result.report.iter_mut().for_each(Report::mark_confirmed);
         for resource in &undo.resources {
-            let warnings = resource.log.iter().filter_map(|line| line.strip_prefix("warning: "));
+            let warnings = resource.warnings();
             let kept = if resource.outcome != Outcome::Changed {
                 resource.reason.as_deref()
             } else {

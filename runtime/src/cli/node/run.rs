@@ -131,7 +131,7 @@ fn run_as_resource(
     });
     let log = report.resources.into_iter().flat_map(|resource| resource.log);
     Ok(ProgramEnd {
-        output: log.into_iter().collect::<Vec<_>>().join("\n"),
+        output: log.map(String::from).collect::<Vec<_>>().join("\n"),
         is_cut: false,
         failure,
     })

@@ -6,7 +6,7 @@ use host_functions::kernel::ParameterName;
 use host_functions::retire::is_service;
 use runtime_model::catalog::Effect;
 use runtime_model::rehearsal::Facility;
-use runtime_model::report::{Outcome, ResourceReport};
+use runtime_model::report::{LogEntry, Outcome, ResourceReport};
 
 use crate::ending::Ending;
 use crate::resolve::ResolvedResource;
@@ -57,7 +57,7 @@ pub(super) fn excuse_failure(resolved: &ResolvedResource, report: &mut ResourceR
     let failure =
         report.failure.take().into_iter().flat_map(|failure| [Some(failure.message), failure.hint]);
     let texts: Vec<_> = failure.flatten().chain(report.reason.take()).collect();
-    report.log.extend(texts.into_iter().map(|text| format!("in the copy: {text}")));
+    report.log.extend(texts.into_iter().map(|text| LogEntry::Info(format!("in the copy: {text}"))));
 
     report.health = None;
     Ending::NotRehearsed(reason.to_owned()).write_to(report);

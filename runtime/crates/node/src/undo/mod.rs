@@ -24,8 +24,8 @@ use runtime_model::digest::{BundleDigest, CatalogDigest};
 use runtime_model::error::ErrorKind;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{
-    Action, Change, EffectClass, Note, NoteKind, Outcome, REPORT_VERSION, Report, ResourceReport,
-    RunMode, Severity,
+    Action, Change, EffectClass, LogEntry, Note, NoteKind, Outcome, REPORT_VERSION, Report,
+    ResourceReport, RunMode, Severity,
 };
 use runtime_model::saved_plan::ReleaseIdentity;
 use runtime_model::status::Rollback;
@@ -939,13 +939,13 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
         _ => None,
     };
     let mut reasons: Vec<String> = steps.iter().filter_map(reason).collect();
-    let mut log = reasons.split_off(reasons.len().min(MAX_REASONS_IN_TITLE));
-    log.extend(
-        made.iter()
-            .filter_map(|step| Some(format!("warning: `{}`: {}", step.subject, step.warning?))),
-    );
+    let further_reasons = reasons.split_off(reasons.len().min(MAX_REASONS_IN_TITLE));
+    let mut log: Vec<_> = further_reasons.into_iter().map(LogEntry::Info).collect();
+    let warnings =
+        made.iter().filter_map(|step| Some(format!("`{}`: {}", step.subject, step.warning?)));
+    log.extend(warnings.map(LogEntry::Warning));
     let returned = made.iter().flat_map(|step| step.returned_access.iter().flatten());
-    log.extend(returned.map(|right| format!("warning: {right} is valid again")));
+    log.extend(returned.map(|right| LogEntry::Warning(format!("{right} is valid again"))));
 
     let has_only = |effect: StepEffect| made.iter().all(|step| step.effect == effect);
     ResourceReport {

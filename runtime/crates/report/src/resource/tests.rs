@@ -240,7 +240,7 @@ fn hostile(evil: &str) -> Report {
     failure.message = evil.to_owned();
     failure.hint = text();
     failure.limit = text();
-    failed.log = vec![evil.to_owned()];
+    failed.log = vec![evil.to_owned().into()];
     failed.reason = text();
     failed.incomplete_preview = text();
     let mut changed = samples::mode_update();

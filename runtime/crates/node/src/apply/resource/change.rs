@@ -142,7 +142,7 @@ impl ResourceTurn<'_> {
         handled: &[OpenObligation],
     ) -> Result<Ending, JournalError> {
         let (ending, of_intent) = self.note_success(outcome.unchanged);
-        self.report.log.extend(outcome.output);
+        self.inform(outcome.output);
         self.outputs.clone_from(&outcome.outputs);
 
         // The earlier record of an undeclared object stays until the run forgets it.

@@ -193,7 +193,12 @@ impl ResourceTurn<'_> {
             {
                 record = ResourceRecord { inputs: record.inputs, ..self.record(outputs, observed) };
                 record.removal.is_created = is_created || self.resolved.resource().adopts;
-                self.report.log.push(if is_created { "warning: the object counts as created, since it is as the failed creation intended it" } else { "warning: a killed run may have created the object, or somebody else; no run deletes or replaces it without `meta { adopt = true }`" }.to_owned());
+                self.warn(if is_created {
+                    "the object counts as created, since it is as the failed creation intended it"
+                } else {
+                    "a killed run may have created the object, or somebody else; \
+                     no run deletes or replaces it without `meta { adopt = true }`"
+                });
                 if self.run.mode == RunMode::Apply {
                     self.run.journal().keep(&self.run.owner, self.resolved.id(), record.clone())?;
                 }
@@ -285,23 +290,19 @@ impl ResourceTurn<'_> {
     /// that expires.
     pub(super) fn warn_of_foreign_object(&mut self) {
         if self.is_adopted {
-            self.report
-                .log
-                .push("warning: another object has taken the place of the recorded one; it has the declared attributes, as far as they can be read".to_owned());
+            self.warn("another object has taken the place of the recorded one; it has the declared attributes, as far as they can be read");
         }
 
         if self.is_displaced() {
-            self.report
-                .log
-                .push(format!("warning: no run changes or deletes that object; {ADOPT_HINT}"));
+            self.warn(format!("no run changes or deletes that object; {ADOPT_HINT}"));
         } else if self.found_id.is_some()
             && !self.owns_object()
             && !self.resolved.resource().forbids_replacement
         {
             let choice = "set `adopt = true` or `replace = false` in its `meta` block";
-            self.report
-                .log
-                .push(format!("warning: no run of this node created the object, so none replaces or renews it; {choice}"));
+            self.warn(format!(
+                "no run of this node created the object, so none replaces or renews it; {choice}"
+            ));
         }
     }
 

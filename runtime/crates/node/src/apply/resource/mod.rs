@@ -34,7 +34,7 @@ use runtime_engine::{
 use runtime_model::catalog::{Claim, REST_QUALIFIER, Resource};
 use runtime_model::key::Key;
 use runtime_model::report::{
-    Action, Change, Outcome, ReportedPhase, ResourceReport, RunMode, is_warning,
+    Action, Change, LogEntry, Outcome, ReportedPhase, ResourceReport, RunMode,
 };
 use runtime_policy::Refusal;
 use runtime_state::journal::{JournalError, ResourceRecord};
@@ -315,7 +315,13 @@ impl<'a> ResourceTurn<'a> {
 
         let after = self.check(&mut attempt).await?;
         self.note_memory(attempt.memory_used());
-        self.report.log.extend(attempt.host().take_log());
+        for line in attempt.host().take_log() {
+            if line.level == host_functions::log::Level::Warning {
+                self.warn(line.text);
+            } else {
+                self.inform([line.text]);
+            }
+        }
 
         let mut earlier_change = None;
         let is_copy = attempt.host().node_source.is_some() && self.has_changed_source();
@@ -346,10 +352,21 @@ impl<'a> ResourceTurn<'a> {
         Ok(Conclusion { ending: decide::with_doubts(ending, doubts), has_obstacle }.into())
     }
 
+    fn inform(&mut self, texts: impl IntoIterator<Item = String>) {
+        self.report.log.extend(texts.into_iter().map(LogEntry::Info));
+    }
+
+    fn warn(&mut self, text: impl Into<String>) {
+        self.report.log.push(LogEntry::Warning(text.into()));
+    }
+
     /// The check and the verification of a module give the same warnings.
     fn drop_repeated_warnings(&mut self) {
         let mut warnings = BTreeSet::new();
-        self.report.log.retain(|line| !is_warning(line) || warnings.insert(line.clone()));
+        self.report.log.retain(|entry| match entry {
+            LogEntry::Warning(text) => warnings.insert(text.clone()),
+            LogEntry::Info(_) => true,
+        });
     }
 
     fn has_changed_source(&self) -> bool {
@@ -386,9 +403,7 @@ impl<'a> ResourceTurn<'a> {
             && !resolved.other_resources().any(is_earlier)
         {
             let name = &id.type_name;
-            self.report
-                .log
-                .push(format!("warning: the module `{name}` can change its server in a plan"));
+            self.warn(format!("the module `{name}` can change its server in a plan"));
         }
     }
 

@@ -52,7 +52,7 @@ impl ResourceTurn<'_> {
 
         match self.answer_of(ReportedPhase::Perform, performed, attempt) {
             Ok(outcome) => {
-                self.report.log.extend(outcome.output);
+                self.inform(outcome.output);
                 let ending = IntentOutcome::Done;
                 let settlement =
                     Settlement { ending, record: None, detail: None, closes: Vec::new() };

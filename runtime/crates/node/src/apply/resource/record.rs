@@ -69,7 +69,7 @@ impl ResourceTurn<'_> {
             exposed.extend(
                 digests_in(&plain.to_string()).map(|digest| (self.resolved.id().clone(), digest)),
             );
-            self.report.log.push(format!("warning: `{name}` was not sensitive in the last run, so earlier reports and the state of the node may show its value; if that value had a secret, change the secret"));
+            self.warn(format!("`{name}` was not sensitive in the last run, so earlier reports and the state of the node may show its value; if that value had a secret, change the secret"));
         }
     }
 

@@ -145,7 +145,7 @@ impl ResourceTurn<'_> {
         match result {
             Ok(Some(Refreshed { unchanged, output, outputs, observed })) => {
                 let (ending, of_intent) = self.note_success(unchanged);
-                self.report.log.extend(output);
+                self.inform(output);
                 self.note_refresh(&owed, RefreshEnding::Refreshed);
                 self.outputs =
                     outputs.or(self.outputs.take()).or_else(|| self.recorded()?.outputs.clone());

@@ -11,7 +11,7 @@ use runtime_model::catalog::{Claim, Control, DeclaredProgram, REST_QUALIFIER, Re
 use runtime_model::ids::ResourceId;
 use runtime_model::key::Key;
 use runtime_model::rehearsal::Facility;
-use runtime_model::report::{Action, ResourceReport, RunMode};
+use runtime_model::report::{Action, LogEntry, ResourceReport, RunMode};
 use runtime_model::secret::has_slot;
 use runtime_state::journal::Removal;
 
@@ -180,7 +180,7 @@ impl ResourceTurn<'_> {
             return;
         };
         if commands::has_undo(&last.removal) && !self.is_absent() && !self.names_object_of(last) {
-            self.report.log.push("warning: what the earlier command has done stays: this one has another effect, so no removal runs the earlier `undo`".to_owned());
+            self.warn("what the earlier command has done stays: this one has another effect, so no removal runs the earlier `undo`");
         }
     }
 
@@ -202,14 +202,19 @@ impl ResourceTurn<'_> {
     }
 
     /// Locks the account of this resource, which cannot be deleted. Returns a line for the report.
-    fn lock_account(&self) -> Option<String> {
+    fn lock_account(&self) -> Option<LogEntry> {
         let account = self.account()?;
         Some(match self.run.mode {
-            RunMode::Noop => "an apply locks the account, unless it is root or the login of that run".to_owned(),
+            RunMode::Noop => LogEntry::Info(
+                "an apply locks the account, unless it is root or the login of that run".to_owned(),
+            ),
             RunMode::Apply => match self.retirement().lock_account(&account) {
-                Ok(true) => "the account is locked".to_owned(),
-                Ok(false) => "warning: the account is not locked, because it is root or the login of this run".to_owned(),
-                Err(error) => format!("warning: the account cannot be locked: {error}"),
+                Ok(true) => LogEntry::Info("the account is locked".to_owned()),
+                Ok(false) => LogEntry::Warning(
+                    "the account is not locked, because it is root or the login of this run"
+                        .to_owned(),
+                ),
+                Err(error) => LogEntry::Warning(format!("the account cannot be locked: {error}")),
             },
         })
     }
@@ -372,7 +377,7 @@ impl ResourceTurn<'_> {
 
         if let Some(reason) = &self.row.failed_deletion {
             let line = "the last apply has found that; the next one tries again";
-            self.report.log.push(line.to_owned());
+            self.inform([line.to_owned()]);
             return Ending::Stuck(reason.clone());
         }
         match ending {
@@ -420,7 +425,7 @@ impl ResourceTurn<'_> {
                 "`{home}` passes to no other user; give it to the new one with `permissions`"
             ));
         }
-        self.report.log.extend(warnings.iter().map(|warning| format!("warning: {warning}")));
+        self.report.log.extend(warnings.into_iter().map(LogEntry::Warning));
     }
 
     /// Describes how the object differs from what the last run recorded, if it does.

@@ -230,9 +230,7 @@ impl ResourceTurn<'_> {
                 .any(|other| other.overlaps(claim) && !other.can_coexist_with(claim))
         };
         if left.iter().any(is_used) {
-            self.report.log.push(
-                "warning: the old object stays, because another resource declares it".to_owned(),
-            );
+            self.warn("the old object stays, because another resource declares it");
             changes.clear();
         }
 

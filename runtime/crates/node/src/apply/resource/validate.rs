@@ -60,11 +60,11 @@ impl ResourceTurn<'_> {
         match result {
             Ok(ValidatorResult { ended: ProcessStatus::Exited(0), .. }) => {
                 if is_plan && !unknown.is_empty() {
-                    self.report.log.push(format!(
+                    self.inform([format!(
                         "`{}` succeeded {}",
                         validation.attribute,
                         missing_files_clause(&unknown)
-                    ));
+                    )]);
                 }
                 Ok(())
             }
@@ -72,7 +72,7 @@ impl ResourceTurn<'_> {
                 let name = &validation.attribute;
                 self.report.incomplete_preview =
                     Some(format!("`{name}` fails now, and runs again after `{}`", awaited[0]));
-                self.report.log.push(failure_message(&result));
+                self.inform([failure_message(&result)]);
                 Ok(())
             }
             Ok(result) if is_plan && !unknown.is_empty() => {
@@ -82,7 +82,7 @@ impl ResourceTurn<'_> {
                     missing_files_clause(&unknown),
                     failure_message(&result)
                 );
-                self.report.log.push(message);
+                self.inform([message]);
                 Ok(())
             }
             Ok(result) => Err(self.validation_failure(
@@ -93,10 +93,10 @@ impl ResourceTurn<'_> {
             Err(HostCallError::NotFound) if is_plan => {
                 let program =
                     line(validation.command.first().map(String::as_str).unwrap_or_default());
-                self.report.log.push(format!(
+                self.inform([format!(
                     "`{}` runs during apply: `{program}` does not exist yet",
                     validation.attribute
-                ));
+                )]);
                 Ok(())
             }
             Err(HostCallError::Denied(denial)) => {
