@@ -99,20 +99,9 @@ pub struct RequestPattern {
 impl RequestPattern {
     /// Returns true if the request matches.
     pub fn matches(&self, target: &HttpTarget) -> bool {
-        let has_path = |pattern: &PathPattern| {
-            // A server may read `%2F` and `\` as `/`, so a `*` does not cover them. The start of the pattern may have them.
-            let literal = pattern.as_str().split('*').next().unwrap_or_default();
-            let (start, rest) = target
-                .path()
-                .strip_prefix(literal)
-                .map_or(("", target.path()), |rest| (literal, rest));
-            let as_read = start.to_owned() + &decoded(rest).replace('\\', "/");
-            pattern.as_str() == target.path()
-                || [target.path(), &as_read].iter().all(|path| pattern.matches(path.as_bytes()))
-        };
         self.method.as_ref().is_none_or(|method| *method == target.method)
             && self.origin.matches(&target.origin)
-            && self.path.as_ref().is_none_or(has_path)
+            && self.path.as_ref().is_none_or(|pattern| has_path(target, pattern))
     }
 
     /// Returns false if no request can match both patterns.
@@ -132,6 +121,16 @@ impl RequestPattern {
     pub fn is_safe(&self) -> bool {
         matches!(self.method.as_deref(), Some("GET" | "HEAD"))
     }
+}
+
+fn has_path(target: &HttpTarget, pattern: &PathPattern) -> bool {
+    // A server may read `%2F` and `\` as `/`, so a `*` does not cover them. The start of the pattern may have them.
+    let literal = pattern.as_str().split('*').next().unwrap_or_default();
+    let (start, rest) =
+        target.path().strip_prefix(literal).map_or(("", target.path()), |rest| (literal, rest));
+    let as_read = start.to_owned() + &decoded(rest).replace('\\', "/");
+    pattern.as_str() == target.path()
+        || [target.path(), &as_read].iter().all(|path| pattern.matches(path.as_bytes()))
 }
 
 impl FromStr for RequestPattern {

@@ -229,24 +229,31 @@ impl ArgumentsPattern {
             arguments.len() == self.elements.len()
         };
 
-        let fits = |(element, argument): (&NamePattern, &Option<&str>)| match argument {
-            // An owner reads `/etc/app/*` as "in that directory".
-            Some(text)
-                if element.as_str().starts_with('/')
-                    && steps_up(text) > steps_up(element.as_str()) =>
-            {
-                false
-            }
-            Some(text) => element.matches(text),
-            None => element.as_str() == "*",
-        };
-
-        enough && self.elements.iter().zip(arguments).all(fits)
+        enough
+            && self
+                .elements
+                .iter()
+                .zip(arguments)
+                .all(|(element, argument)| argument_fits(element, *argument))
     }
 
     /// Returns elements from which [`parse`](Self::parse) creates the same pattern.
     pub fn texts(&self) -> Vec<&str> {
         self.elements.iter().map(NamePattern::as_str).chain(self.rest.then_some("**")).collect()
+    }
+}
+
+/// `None` is a sensitive value.
+fn argument_fits(element: &NamePattern, argument: Option<&str>) -> bool {
+    match argument {
+        // An owner reads `/etc/app/*` as "in that directory".
+        Some(text)
+            if element.as_str().starts_with('/') && steps_up(text) > steps_up(element.as_str()) =>
+        {
+            false
+        }
+        Some(text) => element.matches(text),
+        None => element.as_str() == "*",
     }
 }
 

@@ -159,7 +159,21 @@ fn check_requested(
     verb: &'static str,
     name: &str,
 ) -> Result<(), DenialRule> {
-    let is_match = |capability: &CapabilityRequest| match capability {
+    let mut requested = context.permissions.requested.iter();
+    if requested.any(|capability| requests_object(capability, interface, verb, name)) {
+        Ok(())
+    } else {
+        Err(DenialRule::NotAsked { right: format!("{}.{verb}", interface.as_str()) })
+    }
+}
+
+fn requests_object(
+    capability: &CapabilityRequest,
+    interface: HostInterface,
+    verb: &str,
+    name: &str,
+) -> bool {
+    match capability {
         CapabilityRequest::Object { interface: of, verb: requested_verb, names } => {
             *of == interface && *requested_verb == verb && names.matches(name)
         }
@@ -169,11 +183,5 @@ fn check_requested(
         | CapabilityRequest::Http(..)
         | CapabilityRequest::FileRight
         | CapabilityRequest::Secret(_) => false,
-    };
-
-    if context.permissions.requested.iter().any(is_match) {
-        Ok(())
-    } else {
-        Err(DenialRule::NotAsked { right: format!("{}.{verb}", interface.as_str()) })
     }
 }

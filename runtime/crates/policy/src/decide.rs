@@ -475,17 +475,11 @@ impl Policy {
     fn object_grant(&self, is_open: bool, rules: &[&ModuleRule]) -> ObjectGrant {
         let mut grant = ObjectGrant { deny: self.deny.objects.clone(), ..ObjectGrant::default() };
         if is_open {
-            let is_unmentioned = |interface: &HostInterface| {
-                // The work of these two once needed programs, and a rule that limits those must not allow more than it did.
-                let was_program =
-                    matches!(interface, HostInterface::Containers | HostInterface::UserUnits);
-                !rules.iter().flat_map(|rule| &rule.objects.mentioned_interfaces).any(|mentioned| {
-                    mentioned == interface
-                        || (was_program && *mentioned == HostInterface::Processes)
-                })
-            };
             grant.is_without_policy = !self.is_from_file;
-            grant.everything = HostInterface::ALL.into_iter().filter(is_unmentioned).collect();
+            grant.everything = HostInterface::ALL
+                .into_iter()
+                .filter(|interface| is_unmentioned(rules, interface))
+                .collect();
         }
 
         for rule in rules.iter().map(|rule| &rule.objects) {
@@ -562,6 +556,14 @@ impl Policy {
             rule: Some(rule_that_would_allow(module.name, Some(module.digest), module.required)),
         }
     }
+}
+
+fn is_unmentioned(rules: &[&ModuleRule], interface: &HostInterface) -> bool {
+    // The work of these two once needed programs, and a rule that limits those must not allow more than it did.
+    let was_program = matches!(interface, HostInterface::Containers | HostInterface::UserUnits);
+    !rules.iter().flat_map(|rule| &rule.objects.mentioned_interfaces).any(|mentioned| {
+        mentioned == interface || (was_program && *mentioned == HostInterface::Processes)
+    })
 }
 
 impl ModuleRule {

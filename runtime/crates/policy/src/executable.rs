@@ -40,41 +40,43 @@ impl WriteRunConflict<'_> {
 /// this together, the error points to the last of them.
 pub(super) fn problems(policy: &Policy) -> Vec<PolicyProblem> {
     let rules = policy.modules.iter().enumerate().filter(|(_, rule)| policy.is_foreign(rule));
-    let problem = |(index, rule): (usize, &ModuleRule)| {
-        let is_same = |other: &&ModuleRule| {
-            // A signed module has the rules of its digest too.
-            other.name == rule.name
-                && policy.is_foreign(other)
-                && (other.digest == rule.digest || other.signer.is_some() || rule.signer.is_some())
-        };
-        let denied = policy.modules.iter().filter(is_same).flat_map(|rule| &rule.files.deny);
-        let deny: Vec<&PathPattern> = denied.chain(&policy.deny.files).collect();
 
-        let before: Vec<&ModuleRule> = policy.modules[..index].iter().filter(is_same).collect();
-        let programs_so_far: Vec<NamePattern> =
-            before.iter().chain([&rule]).flat_map(|rule| program_patterns(rule)).collect();
-        let writes_before: Vec<&PathPattern> =
-            before.iter().flat_map(|rule| write_patterns(rule)).collect();
-        let (own_writes, own_programs): (Vec<_>, Vec<_>) =
-            (write_patterns(rule).collect(), program_patterns(rule).collect());
+    rules.filter_map(|(index, rule)| problem_of_rule(policy, index, rule)).collect()
+}
 
-        let conflict = first_conflict(&own_writes, &programs_so_far, &deny)
-            .or_else(|| first_conflict(&writes_before, &own_programs, &deny))?;
-
-        let message = format!(
-            "`{}` cannot be allowed {}: both may be the same file",
-            rule.name,
-            conflict.describe()
-        );
-        Some(PolicyProblem {
-            line: rule.line,
-            column: 1,
-            message,
-            hint: Some(WRITE_RUN_HINT.to_owned()),
-        })
+/// Returns the error of the rule at `index`, together with the earlier rules of its module.
+fn problem_of_rule(policy: &Policy, index: usize, rule: &ModuleRule) -> Option<PolicyProblem> {
+    let is_same = |other: &&ModuleRule| {
+        // A signed module has the rules of its digest too.
+        other.name == rule.name
+            && policy.is_foreign(other)
+            && (other.digest == rule.digest || other.signer.is_some() || rule.signer.is_some())
     };
+    let denied = policy.modules.iter().filter(is_same).flat_map(|rule| &rule.files.deny);
+    let deny: Vec<&PathPattern> = denied.chain(&policy.deny.files).collect();
 
-    rules.filter_map(problem).collect()
+    let before: Vec<&ModuleRule> = policy.modules[..index].iter().filter(is_same).collect();
+    let programs_so_far: Vec<NamePattern> =
+        before.iter().chain([&rule]).flat_map(|rule| program_patterns(rule)).collect();
+    let writes_before: Vec<&PathPattern> =
+        before.iter().flat_map(|rule| write_patterns(rule)).collect();
+    let (own_writes, own_programs): (Vec<_>, Vec<_>) =
+        (write_patterns(rule).collect(), program_patterns(rule).collect());
+
+    let conflict = first_conflict(&own_writes, &programs_so_far, &deny)
+        .or_else(|| first_conflict(&writes_before, &own_programs, &deny))?;
+
+    let message = format!(
+        "`{}` cannot be allowed {}: both may be the same file",
+        rule.name,
+        conflict.describe()
+    );
+    Some(PolicyProblem {
+        line: rule.line,
+        column: 1,
+        message,
+        hint: Some(WRITE_RUN_HINT.to_owned()),
+    })
 }
 
 /// Describes the conflict if a module with `grant` could run what it may write once `missing` is

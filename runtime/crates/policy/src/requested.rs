@@ -45,42 +45,11 @@ pub fn refuse_ungranted(
     requests: &[Capability],
     grant: &Grant,
 ) -> Option<Refusal> {
-    let objects = &grant.objects;
-    let is_granted = |request: &&Capability| {
-        let verb = request.action.as_str();
-        match (HostInterface::parse(&request.interface), &request.program) {
-            (Some(interface), _) if objects.everything.contains(&interface) => true,
-            (Some(HostInterface::Http), _) => request.scope.parse().is_ok_and(|wanted| {
-                objects
-                    .requests
-                    .get(verb)
-                    .into_iter()
-                    .flatten()
-                    .any(|granted| granted.may_overlap(&wanted))
-            }),
-            (Some(HostInterface::Processes), Some(program)) => {
-                let mut granted = objects.commands.get(verb).into_iter().flatten();
-                let user = program.users.iter().find(|user| !user.contains('*') && *user != "root");
-                // A rule may also list the id of the user, which only the call compares.
-                let has_user = |users: &[host_access::NamePattern]| {
-                    user.is_none_or(|user| {
-                        user.parse::<u32>().is_ok()
-                            || users.iter().any(|listed| {
-                                listed.matches(user) || listed.as_str().parse::<u32>().is_ok()
-                            })
-                    })
-                };
-                granted.any(|granted| {
-                    granted.may_overlap(&request.scope, &program.arguments)
-                        && has_user(&granted.inputs().users)
-                })
-            }
-            _ => true,
-        }
-    };
-
-    let missing: Vec<_> =
-        requests.iter().filter(|request| !grant.builtin && !is_granted(request)).cloned().collect();
+    let missing: Vec<_> = requests
+        .iter()
+        .filter(|request| !grant.builtin && !may_be_granted(request, grant))
+        .cloned()
+        .collect();
     let Capability { interface, action, scope, .. } = missing.first()?;
     Some(Refusal {
         reason: format!(
@@ -88,6 +57,39 @@ pub fn refuse_ungranted(
         ),
         rule: Some(requested_rule(name, digest, &missing)),
     })
+}
+
+/// Returns false if `grant` allows no use at all of this request.
+fn may_be_granted(request: &Capability, grant: &Grant) -> bool {
+    let objects = &grant.objects;
+    let verb = request.action.as_str();
+
+    match (HostInterface::parse(&request.interface), &request.program) {
+        (Some(interface), _) if objects.everything.contains(&interface) => true,
+        (Some(HostInterface::Http), _) => request.scope.parse().is_ok_and(|wanted| {
+            objects
+                .requests
+                .get(verb)
+                .into_iter()
+                .flatten()
+                .any(|granted| granted.may_overlap(&wanted))
+        }),
+        (Some(HostInterface::Processes), Some(program)) => {
+            let mut granted = objects.commands.get(verb).into_iter().flatten();
+            let user = program.users.iter().find(|user| !user.contains('*') && *user != "root");
+            granted.any(|granted| {
+                granted.may_overlap(&request.scope, &program.arguments)
+                    && user.is_none_or(|user| may_list_user(&granted.inputs().users, user))
+            })
+        }
+        _ => true,
+    }
+}
+
+/// A rule may also list the id of the user, which only the call compares.
+fn may_list_user(users: &[host_access::NamePattern], user: &str) -> bool {
+    user.parse::<u32>().is_ok()
+        || users.iter().any(|listed| listed.matches(user) || listed.as_str().parse::<u32>().is_ok())
 }
 
 /// Returns the model of a `secret` rule with the forms that a module requests, if there are any.

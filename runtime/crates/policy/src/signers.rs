@@ -182,34 +182,32 @@ impl Policy {
     }
 
     pub(super) fn explain_signers(&self) -> impl Iterator<Item = String> {
-        let signer = |(name, rule): (&String, &SignerRule)| {
-            let modules = rule
-                .signs_modules
-                .then(|| "  may sign the modules whose rules name it\n".to_owned());
-            let secrets =
-                rule.signs_secrets.then(|| "  may set the secrets of this node\n".to_owned());
-            let keys =
-                rule.signs_keys.then(|| "  may pass that on to a list of other keys\n".to_owned());
-            let owners = match rule.owners.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-                [] => None,
-                ref all if all.contains(&"*") => Some("  may assign any manifest\n".to_owned()),
-                ref names => Some(format!("  may assign the manifests `{}`\n", names.join("`, `"))),
-            };
-
-            format!(
-                "The signer `{}` ({})\n{}",
-                escape(name),
-                rule.key,
-                modules.into_iter().chain(owners).chain(secrets).chain(keys).collect::<String>()
-            )
-        };
-
         let source = |source: &String| {
             format!("The agent may apply `{}` without a signature.\n", escape(source))
         };
 
-        self.signers.iter().map(signer).chain(self.unsigned_sources.iter().map(source))
+        let signers = self.signers.iter().map(|(name, rule)| explain_signer(name, rule));
+        signers.chain(self.unsigned_sources.iter().map(source))
     }
+}
+
+fn explain_signer(name: &str, rule: &SignerRule) -> String {
+    let modules =
+        rule.signs_modules.then(|| "  may sign the modules whose rules name it\n".to_owned());
+    let secrets = rule.signs_secrets.then(|| "  may set the secrets of this node\n".to_owned());
+    let keys = rule.signs_keys.then(|| "  may pass that on to a list of other keys\n".to_owned());
+    let owners = match rule.owners.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        [] => None,
+        ref all if all.contains(&"*") => Some("  may assign any manifest\n".to_owned()),
+        ref names => Some(format!("  may assign the manifests `{}`\n", names.join("`, `"))),
+    };
+
+    format!(
+        "The signer `{}` ({})\n{}",
+        escape(name),
+        rule.key,
+        modules.into_iter().chain(owners).chain(secrets).chain(keys).collect::<String>()
+    )
 }
 
 #[cfg(test)]

@@ -75,7 +75,14 @@ pub fn of_state<'r>(
     resource: &'r Resource,
     semantics: &'r Semantics,
 ) -> impl Iterator<Item = RequiredAccess> + use<'r> {
-    let is_run = |access: &RequiredAccess| match access {
+    of_domain(resource, Domain::Process)
+        .filter(|access| may_run(semantics, access))
+        .chain(RequiredAccess::of_semantics(semantics))
+}
+
+/// Returns true if a state that names no programs may run the one of `access`.
+fn may_run(semantics: &Semantics, access: &RequiredAccess) -> bool {
+    match access {
         RequiredAccess::Object { domain: Domain::Process, verb, .. } => {
             semantics.programs.is_empty()
                 && semantics
@@ -84,10 +91,7 @@ pub fn of_state<'r>(
                     .any(|name| name.strip_prefix("processes.") == Some(verb))
         }
         _ => false,
-    };
-    of_domain(resource, Domain::Process)
-        .filter(is_run)
-        .chain(RequiredAccess::of_semantics(semantics))
+    }
 }
 
 /// A new user joins the group of its name, if that exists and no other is declared.

@@ -89,19 +89,21 @@ pub struct WalkState {
 impl WalkState {
     /// Returns true if a change of the resource can keep the operator from logging in again.
     pub(super) fn may_end_login(&self, resolved: &ResolvedResource) -> bool {
-        let is_needed = |claim: &Claim| {
-            let objects = self.login_objects.get_or_init(|| self.node.objects_of_own_login());
-            objects.iter().any(|(domain, key)| {
-                claim.domain == *domain
-                    && claim
-                        .key
-                        .0
-                        .strip_prefix(key.as_bytes())
-                        .is_some_and(|rest| rest.is_empty() || key.ends_with('/'))
-            })
-        };
         self.node.is_live()
-            && (resolved.semantics().may_end_login || resolved.claims().any(is_needed))
+            && (resolved.semantics().may_end_login
+                || resolved.claims().any(|claim| self.is_needed_by_login(claim)))
+    }
+
+    fn is_needed_by_login(&self, claim: &Claim) -> bool {
+        let objects = self.login_objects.get_or_init(|| self.node.objects_of_own_login());
+        objects.iter().any(|(domain, key)| {
+            claim.domain == *domain
+                && claim
+                    .key
+                    .0
+                    .strip_prefix(key.as_bytes())
+                    .is_some_and(|rest| rest.is_empty() || key.ends_with('/'))
+        })
     }
 
     /// Returns what a resource of the catalog declares about its path, and what it needs.

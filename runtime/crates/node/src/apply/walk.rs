@@ -59,17 +59,12 @@ pub fn walk(
     register_providers(run, catalog, &plan);
     let editors = editors_by_file(catalog, &plan);
 
-    let is_exclusive = |index: &usize| {
-        let resource = &catalog.resources[*index];
-        let is_marked = |effect: &Effect| {
-            effect.domain == Domain::Process.as_str()
-                && effect.qualifier.as_deref() == Some(EXCLUSIVE_QUALIFIER)
-        };
-        run.mode == RunMode::Apply
-            && (resource.effects.iter().any(is_marked)
-                || runs_foreign_program(resource, &plan.resources[*index]))
-    };
-    let exclusive = (0..count).filter(is_exclusive).collect();
+    let exclusive = (0..count)
+        .filter(|index| {
+            run.mode == RunMode::Apply
+                && is_exclusive(&catalog.resources[*index], &plan.resources[*index])
+        })
+        .collect();
     let foreign = (0..count).filter(|index| is_foreign(&plan.resources[*index])).collect();
 
     let walk = Walk {
@@ -108,6 +103,15 @@ pub fn walk(
     });
 
     shared.walk.into_inner().unwrap_or_else(PoisonError::into_inner).into_reports()
+}
+
+/// Returns true if no other resource may run during an apply of this one.
+fn is_exclusive(resource: &Resource, resolved: &NodeResource) -> bool {
+    let is_marked = |effect: &Effect| {
+        effect.domain == Domain::Process.as_str()
+            && effect.qualifier.as_deref() == Some(EXCLUSIVE_QUALIFIER)
+    };
+    resource.effects.iter().any(is_marked) || runs_foreign_program(resource, resolved)
 }
 
 /// Registers with the host what resources with providers may change, because a package manager can

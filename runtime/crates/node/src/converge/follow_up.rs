@@ -108,21 +108,12 @@ impl Convergence<'_> {
     /// Returns a service or a refreshed command that has worked at the end of the run, and that fails in its `undo`. The old files
     /// were then broken already, or have a password that is no longer valid.
     fn refresh_broken_by(&self, undo: &Report, run: &Report) -> Option<&ResourceId> {
-        let is_broken = |resource: &&Resource| {
-            let [of_run, of_undo] = [run, undo]
-                .map(|report| report.resources.iter().find(|reported| reported.id == resource.id));
-            let has_worked = |reported: &ResourceReport| {
-                reported.outcome == Outcome::Changed
-                    && (reported.refresh.is_some() || units::refreshed_unit(resource).is_some())
-            };
-            of_undo.is_some_and(|reported| reported.outcome == Outcome::Failed)
-                && of_run.is_some_and(has_worked)
-        };
         // A foreign module could let its own undo fail on purpose, or that of a service.
         if undo.resources.iter().any(|reported| self.admitted.is_foreign(&reported.id.type_name)) {
             return None;
         }
-        self.admitted.catalog.resources.iter().find(is_broken).map(|resource| &resource.id)
+        let mut resources = self.admitted.catalog.resources.iter();
+        resources.find(|resource| is_broken_by(undo, run, resource)).map(|resource| &resource.id)
     }
 
     pub(super) fn ask_for_confirmation(
@@ -142,4 +133,16 @@ impl Convergence<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns true if the refresh of the resource has worked in `run`, and fails in its `undo`.
+fn is_broken_by(undo: &Report, run: &Report, resource: &Resource) -> bool {
+    let [of_run, of_undo] = [run, undo]
+        .map(|report| report.resources.iter().find(|reported| reported.id == resource.id));
+    let has_worked = |reported: &ResourceReport| {
+        reported.outcome == Outcome::Changed
+            && (reported.refresh.is_some() || units::refreshed_unit(resource).is_some())
+    };
+    of_undo.is_some_and(|reported| reported.outcome == Outcome::Failed)
+        && of_run.is_some_and(has_worked)
 }

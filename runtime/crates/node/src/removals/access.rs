@@ -42,22 +42,19 @@ fn has_word(line: &str, entry: &str) -> bool {
 
 /// Returns the deletion that removes `line`.
 pub(super) fn revoker<'r>(deleted: &[Undeclared<'r>], line: &AccessLine) -> Option<&'r ResourceId> {
-    let removes = |object: &&Undeclared<'_>| {
-        let Some(access) = &object.recorded.removal.access else { return false };
-        let has_file = |claim: &Claim| {
-            claim.key.0 == line.path
-                || claim
-                    .key
-                    .0
-                    .strip_suffix(b"**")
-                    .is_some_and(|prefix| line.path.starts_with(prefix))
-        };
-        let has_file = object.claims.iter().any(has_file);
-        has_file
-            && (access.entries.is_empty()
-                || access.entries.iter().any(|entry| line.text.contains(entry)))
+    deleted.iter().find(|object| removes_line(object, line)).map(|object| object.id)
+}
+
+fn removes_line(object: &Undeclared<'_>, line: &AccessLine) -> bool {
+    let Some(access) = &object.recorded.removal.access else { return false };
+    let has_file = |claim: &Claim| {
+        claim.key.0 == line.path
+            || claim.key.0.strip_suffix(b"**").is_some_and(|prefix| line.path.starts_with(prefix))
     };
-    deleted.iter().find(removes).map(|object| object.id)
+    let has_file = object.claims.iter().any(has_file);
+    has_file
+        && (access.entries.is_empty()
+            || access.entries.iter().any(|entry| line.text.contains(entry)))
 }
 
 /// Fails if the deletions remove the last SSH key or the last rule of sudo of this run's own login, and

@@ -215,14 +215,6 @@ impl<'r> Survey<'r> {
 
         let files =
             object.claims.iter().filter(|claim| claim.domain == PATH && claim.qualifier.is_empty());
-        let has_only_parts = |file: &Claim| {
-            self.is_declared(file)
-                && self
-                    .contents
-                    .iter()
-                    .filter(|other| other.overlaps(file))
-                    .all(Claim::is_on_part_of_file)
-        };
         let is_left_over = |file: &&Claim| {
             object.recorded.removal.created_paths.contains(&file.key)
                 && !self.is_declared(file)
@@ -233,9 +225,19 @@ impl<'r> Survey<'r> {
             Some(file) if !self.renamed.contains_key(object.id) => {
                 Heir::AllBut(file.key.to_string())
             }
-            _ if files.clone().any(has_only_parts) => Heir::Parts,
+            _ if files.clone().any(|file| self.has_only_parts(file)) => Heir::Parts,
             _ => Heir::Resource,
         })
+    }
+
+    /// Returns true if the manifest declares parts of the file, and not its whole content.
+    fn has_only_parts(&self, file: &Claim) -> bool {
+        self.is_declared(file)
+            && self
+                .contents
+                .iter()
+                .filter(|other| other.overlaps(file))
+                .all(Claim::is_on_part_of_file)
     }
 
     /// Returns a declared path that would go with the directory of the object.
@@ -422,25 +424,31 @@ pub(super) fn may_take_over(
     id: &ResourceId,
     held: &[Claim],
 ) -> bool {
-    let lists = |directory: &Claim, file: &Claim| {
-        let name = directory
-            .key
-            .0
-            .strip_suffix(b"**")
-            .and_then(|directory| file.key.0.strip_prefix(directory));
-        let name = name.filter(|name| !name.ends_with(b"**")).map(String::from_utf8_lossy);
-        name.is_some_and(|name| {
-            admitted.properties(resource).files.is_none_or(|files| files.contains(&*name))
-        })
-    };
-
     let meets = |own: &Claim, old: &Claim| match own.qualifier.as_str() {
-        REST_QUALIFIER => old.domain == PATH && lists(own, old),
+        REST_QUALIFIER => old.domain == PATH && lists_file(admitted, resource, own, old),
         _ => own.is_on_part_of_file() && old.is_on_part_of_file() && own.key == old.key,
     };
 
     resource.id.type_name != id.type_name
         && resource.all_claims().any(|own| held.iter().any(|old| meets(own, old)))
+}
+
+/// Returns true if the resource fills `directory` with a file of that name.
+fn lists_file(
+    admitted: &AdmittedBundle,
+    resource: &Resource,
+    directory: &Claim,
+    file: &Claim,
+) -> bool {
+    let name = directory
+        .key
+        .0
+        .strip_suffix(b"**")
+        .and_then(|directory| file.key.0.strip_prefix(directory));
+    let name = name.filter(|name| !name.ends_with(b"**")).map(String::from_utf8_lossy);
+    name.is_some_and(|name| {
+        admitted.properties(resource).files.is_none_or(|files| files.contains(&*name))
+    })
 }
 
 /// Returns the memberships that a resource declares, if its `object` is a user or a group.

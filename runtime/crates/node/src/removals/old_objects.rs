@@ -32,38 +32,46 @@ pub(crate) fn moved_resources(
     own: &ClaimsOf,
     is_deletable: impl Fn(&ResourceId) -> bool,
 ) -> Vec<(ResourceId, ResourceId)> {
-    let old_address = |resource: &Resource| {
-        let id = &resource.id;
-        // A resource that may be skipped, or may not be replaced, must not lose its object.
-        if resource.control.is_some() || resource.forbids_replacement {
-            return None;
-        }
-
-        let held = own_claim(id, own.get(id)?)?;
-        let claim = own_claim(id, resource.all_claims())?;
-        // Values of kernel parameters, for example, are not part of the object. Nor is a home part
-        // of its account.
-        let is_part = |held: &&Claim| {
-            held.domain == claim.domain
-                || (held.domain == PATH && claim.domain != Domain::User.as_str())
-        };
-        // A share of a directory does not include the files that others have there.
-        let are_neighbours = |new: &Claim, old: &Claim| {
-            new.is_on_part_of_file() != old.is_on_part_of_file() && new.can_coexist_with(old)
-        };
-        let is_shared = |held: &Claim| {
-            resource.all_claims().any(|claim| claim.overlaps(held) && !are_neighbours(claim, held))
-        };
-        let is_other = held.domain == claim.domain
-            && (&held.key, &held.qualifier) != (&claim.key, &claim.qualifier)
-            && !own[id].iter().filter(is_part).any(is_shared);
-
-        let can_delete = admitted.modules.get(&id.type_name)?.module.description().can_delete();
-        (is_other && can_delete && is_deletable(id)).then(|| old_object_address(id, held))?
-    };
-
     let resources = admitted.catalog.resources.iter();
-    resources.filter_map(|resource| Some((resource.id.clone(), old_address(resource)?))).collect()
+    let moved = resources.filter_map(|resource| {
+        Some((resource.id.clone(), address_of_left_object(admitted, own, resource)?))
+    });
+    moved.filter(|(id, _)| is_deletable(id)).collect()
+}
+
+/// Returns the address of the object that the resource has left, if its type can delete that.
+fn address_of_left_object(
+    admitted: &AdmittedBundle,
+    own: &ClaimsOf,
+    resource: &Resource,
+) -> Option<ResourceId> {
+    let id = &resource.id;
+    // A resource that may be skipped, or may not be replaced, must not lose its object.
+    if resource.control.is_some() || resource.forbids_replacement {
+        return None;
+    }
+
+    let held = own_claim(id, own.get(id)?)?;
+    let claim = own_claim(id, resource.all_claims())?;
+    // Values of kernel parameters, for example, are not part of the object. Nor is a home part
+    // of its account.
+    let is_part = |held: &&Claim| {
+        held.domain == claim.domain
+            || (held.domain == PATH && claim.domain != Domain::User.as_str())
+    };
+    // A share of a directory does not include the files that others have there.
+    let are_neighbours = |new: &Claim, old: &Claim| {
+        new.is_on_part_of_file() != old.is_on_part_of_file() && new.can_coexist_with(old)
+    };
+    let is_shared = |held: &Claim| {
+        resource.all_claims().any(|claim| claim.overlaps(held) && !are_neighbours(claim, held))
+    };
+    let is_other = held.domain == claim.domain
+        && (&held.key, &held.qualifier) != (&claim.key, &claim.qualifier)
+        && !own[id].iter().filter(is_part).any(is_shared);
+
+    let can_delete = admitted.modules.get(&id.type_name)?.module.description().can_delete();
+    (is_other && can_delete).then(|| old_object_address(id, held))?
 }
 
 /// Returns true if two names of values in a file differ only in their spelling. Many programs take

@@ -86,8 +86,8 @@ pub(crate) fn notes(
     });
     let declared = LazyCell::new(|| declared_ids(admitted));
 
-    let (mut objects, mut same): (BTreeMap<ResourceId, Claim>, BTreeSet<ResourceId>) =
-        Default::default();
+    let mut objects: BTreeMap<ResourceId, Claim> = BTreeMap::new();
+    let mut same: BTreeSet<ResourceId> = BTreeSet::new();
     let mut parts: BTreeMap<(ResourceId, String), Claim> = BTreeMap::new();
     let is_dropped_part = |claim: &Claim| {
         let is_part = claim.is_on_part_of_file() && !claims.contains(claim);

@@ -910,35 +910,8 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
     const MAX_REASONS_IN_TITLE: usize = 3;
 
     let made: Vec<&UndoStep> = steps.iter().copied().filter(|step| step.is_change()).collect();
-    let change = |step: &&UndoStep| {
-        let after = if step.effect == StepEffect::Run {
-            Some(step.subject.clone())
-        } else {
-            step.earlier.clone()
-        };
-        let is_same = step.present == after;
-        Change {
-            attribute: if step.effect == StepEffect::Run {
-                "run".to_owned()
-            } else {
-                step.subject.clone()
-            },
-            before: if is_same { None } else { step.present.clone().map(Into::into) },
-            after: if is_same { None } else { after.map(Into::into) },
-            reason: "it gets its earlier state".to_owned(),
-            diff: step.diff.clone(),
-        }
-    };
 
-    let reason = |step: &&UndoStep| match &step.effect {
-        StepEffect::Keep(reason) if step.subject.is_empty() => {
-            Some(format!("{reason}, which cannot be undone"))
-        }
-        StepEffect::Keep(reason) => Some(format!("`{}` stays, because {reason}", step.subject)),
-        StepEffect::Failed(message) => Some(format!("`{}`: {message}", step.subject)),
-        _ => None,
-    };
-    let mut reasons: Vec<String> = steps.iter().filter_map(reason).collect();
+    let mut reasons: Vec<String> = steps.iter().copied().filter_map(reason_of_step).collect();
     let further_reasons = reasons.split_off(reasons.len().min(MAX_REASONS_IN_TITLE));
     let mut log: Vec<_> = further_reasons.into_iter().map(LogEntry::Info).collect();
     let warnings =
@@ -961,10 +934,42 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
             () if has_only(StepEffect::Create) => Action::Create,
             () => Action::Update,
         },
-        changes: made.iter().map(change).collect(),
+        changes: made.iter().copied().map(change_of_step).collect(),
         reason: (!reasons.is_empty()).then(|| reasons.join("; ")),
         log,
         ..ResourceReport::untouched(id)
+    }
+}
+
+/// Returns why a step restores nothing.
+fn reason_of_step(step: &UndoStep) -> Option<String> {
+    match &step.effect {
+        StepEffect::Keep(reason) if step.subject.is_empty() => {
+            Some(format!("{reason}, which cannot be undone"))
+        }
+        StepEffect::Keep(reason) => Some(format!("`{}` stays, because {reason}", step.subject)),
+        StepEffect::Failed(message) => Some(format!("`{}`: {message}", step.subject)),
+        _ => None,
+    }
+}
+
+fn change_of_step(step: &UndoStep) -> Change {
+    let after = if step.effect == StepEffect::Run {
+        Some(step.subject.clone())
+    } else {
+        step.earlier.clone()
+    };
+    let is_same = step.present == after;
+    Change {
+        attribute: if step.effect == StepEffect::Run {
+            "run".to_owned()
+        } else {
+            step.subject.clone()
+        },
+        before: if is_same { None } else { step.present.clone().map(Into::into) },
+        after: if is_same { None } else { after.map(Into::into) },
+        reason: "it gets its earlier state".to_owned(),
+        diff: step.diff.clone(),
     }
 }
 

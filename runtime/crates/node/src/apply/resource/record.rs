@@ -168,19 +168,23 @@ impl ResourceTurn<'_> {
 
         let last = last.json();
         let desired = self.resolved.desired.json();
-        let is_same = || {
-            if self.is_command() {
-                let effects =
-                    [&recorded.removal.command_effect, &self.resolved.semantics().command_effect];
-                let [last, new] = effects.map(|effect| effect.as_ref().map(|effect| &effect.id));
-                last == new
-            } else {
-                self.has_recorded_id()
-                    || StateComparison(self.resolved.module()).has_same_name(&last, &desired)
-                    || self.has_same_claim(&last)
-            }
-        };
-        last["ensure"] != ABSENT && desired["ensure"] != ABSENT && is_same()
+        last["ensure"] != ABSENT
+            && desired["ensure"] != ABSENT
+            && self.has_same_object(recorded, &last, &desired)
+    }
+
+    /// Returns true if the resource names the object that had the state `last`.
+    fn has_same_object(&self, recorded: &ResourceRecord, last: &Json, desired: &Json) -> bool {
+        if self.is_command() {
+            let effects =
+                [&recorded.removal.command_effect, &self.resolved.semantics().command_effect];
+            let [last, new] = effects.map(|effect| effect.as_ref().map(|effect| &effect.id));
+            last == new
+        } else {
+            self.has_recorded_id()
+                || StateComparison(self.resolved.module()).has_same_name(last, desired)
+                || self.has_same_claim(last)
+        }
     }
 
     /// Returns true if `last` has claimed the same whole object. Other identity attributes, such as the parameters in a file,
