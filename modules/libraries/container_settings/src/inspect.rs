@@ -602,7 +602,7 @@ mod tests {
             &json!({ "Config": { "Env": ["B=default"] } }),
         );
         assert!(!serde_json::to_string(&found).unwrap().contains("secret"));
-        assert_eq!(found.given_variables().into_iter().collect::<Vec<_>>(), ["A"]);
+        assert_eq!(found.given_variables().collect::<Vec<_>>(), ["A"]);
         assert_eq!(
             found.uncompared_options(&Settings::default()).into_iter().collect::<Vec<_>>(),
             ["--pod"]

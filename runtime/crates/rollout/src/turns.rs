@@ -114,7 +114,7 @@ mod tests {
     /// Returns the hosts that start together, if those in `ends` do not succeed.
     fn waves(mut rollout: Rollout, ends: &[(usize, TurnEnd)]) -> Vec<Vec<usize>> {
         let wave = || {
-            let started: Vec<_> = std::iter::from_fn(|| rollout.start()).into_iter().collect();
+            let started: Vec<_> = std::iter::from_fn(|| rollout.start()).collect();
             for index in &started {
                 let end = ends.iter().find(|(other, _)| other == index);
                 rollout.end(*index, end.map_or(TurnEnd::Succeeded, |(_, end)| *end));
