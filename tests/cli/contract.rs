@@ -60,7 +60,9 @@ fn later_module_needs_only_its_imports() {
 
 #[test]
 fn foreign_module_with_interface_of_builtins_is_refused() {
-    for (name, interface) in [("container", "containers"), ("user_service", "user-units")] {
+    for (name, interface) in
+        [("archive", "archives"), ("container", "containers"), ("user_service", "user-units")]
+    {
         // An empty custom section gives the component another digest.
         let foreign =
             [runtime::builtins::ALL.named(name).unwrap().bytes(), b"\0\x02\x01a"].concat();

@@ -215,7 +215,7 @@ mod root {
     #[test]
     #[ignore = "needs root"]
     fn file_calls_follow_contract() {
-        try_interfaces(&["files", "archives", "backups", "copies", "permissions"]);
+        try_interfaces(&["files", "backups", "copies", "permissions"]);
     }
 
     #[test]
@@ -243,7 +243,6 @@ mod root {
             table().into_keys().map(|name| name.split('#').next().unwrap().to_owned()).collect();
         let tried = [
             "files",
-            "archives",
             "backups",
             "copies",
             "permissions",

@@ -48,7 +48,7 @@ pub fn imports() -> BTreeMap<String, SignatureShape> {
 
 /// Returns true if a module that imports this function is refused, unless it is built in.
 pub fn is_for_builtins(function: &str) -> bool {
-    function.starts_with("containers#") || function.starts_with("user-units#")
+    ["archives#", "containers#", "user-units#"].iter().any(|start| function.starts_with(start))
 }
 
 /// Returns the functions of [`imports`] that a module which is not built in may import.

@@ -15,14 +15,13 @@ pub const CELLS: usize = 12;
 const RUNS: usize = 2;
 
 /// Interfaces in which a contained module can do most. They get most calls.
-const FAVOURITE_INTERFACES: [&str; 11] = [
+const FAVOURITE_INTERFACES: [&str; 10] = [
     "files",
     "files",
     "files",
     "files",
     "backups",
     "processes",
-    "archives",
     "permissions",
     "tools",
     "http",
@@ -283,7 +282,6 @@ impl Generator<'_> {
             }
             (_, "target") => return self.paths.link_target(self.rng),
             ("files", "inline") => &["new", "new", "new", "ssh-ed25519 AAAA", "BIG"],
-            ("archives", "asset") => &["ASSET"],
             (_, "asset") if self.has_slot => &["secret:SLOT"],
             (_, "slot") if self.has_slot => &["SLOT"],
             (_, "asset" | "digest") => &[
@@ -296,18 +294,6 @@ impl Generator<'_> {
             (_, "slot" | "secret" | "password") => {
                 &["SECRET", "SECRET", "SLOT", "file.secret[\"0\"]/content"]
             }
-            (_, "members" | "recorded" | "obsolete" | "include") => &[
-                "file",
-                "dir",
-                "dir/key",
-                "key",
-                "data",
-                "way-out/key",
-                "link",
-                "link/key",
-                "hard",
-                "../claimed/key",
-            ],
             (_, "scheme") => &["scram-sha-256", "scram-sha-256", "bcrypt"],
             (_, "stored") => &["SCRAM-SHA-256$4096:AAAA$AAAA:AAAA"],
             (_, "staging-name") => &[".runtime-0123abcd"],

@@ -72,13 +72,15 @@ const NEVER_DENIED: &[&str] = &[
 pub struct Coverage(BTreeSet<(String, String)>);
 
 impl Coverage {
-    /// Takes the results from the log of the guest. For containers and copies, which only built-in types use, it takes the audit trail.
+    /// Takes the results from the log of the guest. For archives, containers and copies, which only built-in types use, it takes the audit trail.
     pub fn note(&mut self, output: &str) {
         static OF_GUEST: LazyLock<Regex> =
             LazyLock::new(|| Regex::new(r"guest called (\S+) (\w+)").unwrap());
         static OF_AUDIT: LazyLock<Regex> = LazyLock::new(|| {
-            Regex::new(r#"host call (allowed|denied)".*?"call":"(containers|copies)\.([a-z-]+)""#)
-                .unwrap()
+            Regex::new(
+                r#"host call (allowed|denied)".*?"call":"(archives|containers|copies)\.([a-z-]+)""#,
+            )
+            .unwrap()
         });
 
         self.0.extend(

@@ -35,7 +35,7 @@ const KNOWN_NAMESPACES: [&str; 8] = [
 ];
 
 /// Interfaces of `runtime:unstable` that no foreign module may import.
-const BUILTIN_INTERFACES: [&str; 2] = ["containers", "user-units"];
+const BUILTIN_INTERFACES: [&str; 3] = ["archives", "containers", "user-units"];
 
 /// Decides about a foreign module before it is loaded. It gets the name and the bytes, and returns the reason for a refusal.
 pub type ModuleFilter = Arc<dyn Fn(&str, &[u8]) -> Result<(), String> + Send + Sync>;

@@ -5,8 +5,7 @@ use crate::bindings::runtime::host::{
     accounts, assets, facts, files, http, log, packages, processes, providers, secrets, systemd,
 };
 use crate::bindings::runtime::unstable::{
-    archives, backups, checks, copies, disks, kernel, logins, openrc, permissions, survey, tools,
-    upgrades,
+    backups, checks, copies, disks, kernel, logins, openrc, permissions, survey, tools, upgrades,
 };
 use crate::script::{Arguments, Results, readable};
 
@@ -86,11 +85,6 @@ fn call_with_plain_arguments(function: &str, a: &mut Arguments) -> String {
         "accounts#create-group" => accounts::create_group(&a.text(), &a.next()),
         "accounts#change-group" => accounts::change_group(&a.text(), &a.next()),
         "accounts#delete-group" => accounts::delete_group(&a.text()),
-        "archives#compare" => archives::compare(&a.list(), &a.next(), &a.list()),
-        "archives#observe" => archives::observe(&a.list(), &a.list()),
-        "archives#unpack" => archives::unpack(&a.list(), &a.next(), &a.list(), &a.list()),
-        "archives#remove" => archives::remove(&a.list(), &a.list()),
-        "archives#discard-staged" => archives::discard_staged(&a.list(), &a.text()),
         "assets#size" => assets::size(&a.text()),
         "assets#read" => assets::read(&a.text(), a.next(), a.next()),
         "checks#check" => checks::check(&a.next()),

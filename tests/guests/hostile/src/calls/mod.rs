@@ -8,7 +8,6 @@
 //! ends the guest writes no line.
 
 mod accounts;
-mod archives;
 mod files;
 mod input;
 mod packages;
@@ -51,7 +50,6 @@ fn try_one(line: &str, desired: &Desired) -> Answer {
     let interface = function.split('#').next().unwrap_or_default();
     let answer = match interface {
         "files" | "backups" | "permissions" => files::call(function, &input),
-        "archives" => archives::call(function, &input),
         "processes" | "checks" => processes::call(function, &input),
         "http" | "secrets" => servers::call(function, &input),
         "accounts" | "logins" => accounts::call(function, &input),
