@@ -148,8 +148,20 @@ impl StagingDirectory {
     ) -> Result<(), Errno> {
         rustix::fs::symlinkat(target, &self.fd, STAGED_LINK_NAME)?;
         let (owner, group) = ownership.ids();
-        rustix::fs::chownat(&self.fd, STAGED_LINK_NAME, owner, group, AtFlags::SYMLINK_NOFOLLOW)?;
-        self.put(STAGED_LINK_NAME, parent, name)
+        let placed = rustix::fs::chownat(
+            &self.fd,
+            STAGED_LINK_NAME,
+            owner,
+            group,
+            AtFlags::SYMLINK_NOFOLLOW,
+        )
+        .and_then(|()| self.put(STAGED_LINK_NAME, parent, name));
+
+        // The target was checked for the link's place. From here, it may lead out of the directory.
+        if placed.is_err() {
+            rustix::fs::unlinkat(&self.fd, STAGED_LINK_NAME, AtFlags::empty())?;
+        }
+        placed
     }
 
     /// Creates another name of `file` in `directory`, and moves it to its place.
