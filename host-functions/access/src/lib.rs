@@ -45,7 +45,7 @@ pub use objects::{
 };
 pub use path::{MAX_NAME, MAX_PATH_BYTES, NodePath, is_beneath, join, split};
 pub use path_pattern::{PathPattern, PatternError};
-pub use paths::{KERNEL_DIRECTORIES, PathOperation};
+pub use paths::{KERNEL_DIRECTORIES, PathOperation, STAGING_PREFIX};
 pub use permissions::{
     AuthorizationContext, DERIVED_SLOT, FormsBySecret, ModuleLabel, Permissions, SecretLimit,
     Sensitivity,

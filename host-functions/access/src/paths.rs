@@ -18,6 +18,14 @@ pub fn is_kernel_path(path: &[u8]) -> bool {
     KERNEL_DIRECTORIES.iter().any(|never| *never == path || is_beneath(path, never))
 }
 
+/// Prefix of all staging names. It distinguishes leftovers from other hidden files.
+pub const STAGING_PREFIX: &str = ".runtime-";
+
+/// Returns true if `path` is a staged object, or lies in one.
+fn is_staged(path: &[u8]) -> bool {
+    path.split(|byte| *byte == b'/').any(|name| name.starts_with(STAGING_PREFIX.as_bytes()))
+}
+
 /// Set-user-ID, set-group-ID and sticky bits.
 const SPECIAL_BITS: u32 = 0o7000;
 
@@ -194,6 +202,12 @@ fn check_grant(
 ) -> Result<(), DenialRule> {
     if is_kernel_path(path) {
         return Err(DenialRule::Protected { what: "`/proc`, `/sys` or `/dev`".to_owned() });
+    }
+    // A commit would move whatever has the staging name, past the checks for its new place.
+    if access == Access::Write && !context.permissions.grant.builtin && is_staged(path) {
+        return Err(DenialRule::Protected {
+            what: format!("a name that starts with `{STAGING_PREFIX}`"),
+        });
     }
 
     let files = &context.permissions.grant.files;

@@ -215,6 +215,20 @@ fn only_builtin_module_changes_files_in_recovery() {
 }
 
 #[test]
+fn foreign_module_changes_no_staged_object() {
+    for (name, is_allowed) in
+        [("/srv/.runtime", true), ("/srv/.runtime-0a", false), ("/srv/.runtime-0a/link", false)]
+    {
+        let mut permissions = permissions();
+        Arc::make_mut(&mut permissions.grant).builtin = false;
+
+        let link = files::make_symlink(&path(name), b"other", Attributes::default());
+        let result = authorize_in(&permissions, Phase::Apply, true, &link);
+        assert_eq!(result.is_ok(), is_allowed, "{name}: {result:?}");
+    }
+}
+
+#[test]
 fn change_requires_open_intent() {
     for (name, call) in calls() {
         let phase = match call.operation {

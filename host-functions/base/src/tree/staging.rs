@@ -3,8 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// Prefix of all staging names. It distinguishes leftovers from other hidden files.
-pub const STAGING_PREFIX: &str = ".runtime-";
+pub use host_access::STAGING_PREFIX;
 
 /// Maximum length of a staging name, in bytes.
 pub const MAX_STAGING_NAME_BYTES: usize = 64;
