@@ -52,10 +52,7 @@ impl StagedObject {
         let object =
             opened.map_err(|errno| resolved.failed("opening the staged file next to", errno))?;
         if !staging.is_same_object(&object) {
-            return Err(HostCallError::Changed(format!(
-                "another process replaced the staged file next to `{}`",
-                resolved.display_path
-            )));
+            return Err(replaced_error(resolved));
         }
 
         super::selinux::label_staged(resolved, object.as_fd(), stat)?;
@@ -86,6 +83,7 @@ impl StagedObject {
 
     /// Puts the object in place, where nothing may exist.
     pub fn create(&mut self) -> Result<(), HostCallError> {
+        self.require_staged()?;
         let resolved = &self.resolved;
         let renamed = rename(resolved, &self.name, &resolved.name, RenameFlags::NOREPLACE);
         renamed.map_err(|errno| resolved.failed("renaming the staged file to", errno))?;
@@ -111,6 +109,7 @@ impl StagedObject {
 
     /// Exchanges the object with the existing one, which was just compared with `observed`.
     fn exchange(&mut self, observed: StatFingerprint) -> Result<(), HostCallError> {
+        self.require_staged()?;
         let resolved = &self.resolved;
         match rename(resolved, &self.name, &resolved.name, RenameFlags::EXCHANGE) {
             Ok(()) => {}
@@ -172,6 +171,15 @@ impl StagedObject {
         }
 
         Err(restore_failed(resolved, &self.name, Errno::BUSY))
+    }
+
+    /// Fails unless the staging name still has the staged object. A rename moves whatever has the name.
+    fn require_staged(&self) -> Result<(), HostCallError> {
+        if self.staged_fingerprint()?.identity == self.identity {
+            Ok(())
+        } else {
+            Err(replaced_error(&self.resolved))
+        }
     }
 
     /// Returns the state of the object under the staging name.
@@ -296,6 +304,11 @@ pub fn changed_error(resolved: &ResolvedPath) -> HostCallError {
     HostCallError::Changed(format!("`{}` was changed since it was observed", resolved.display_path))
 }
 
+fn replaced_error(resolved: &ResolvedPath) -> HostCallError {
+    let path = &resolved.display_path;
+    HostCallError::Changed(format!("another process replaced the staged file next to `{path}`"))
+}
+
 fn appeared_error(resolved: &ResolvedPath) -> HostCallError {
     HostCallError::Changed(format!("`{}` was created since it was observed", resolved.display_path))
 }
@@ -376,6 +389,25 @@ mod tests {
         assert!(matches!(staging.exchange(old), Err(HostCallError::Changed(_))));
         drop(staging);
         assert_eq!(content(directory), only("theirs"));
+    }
+
+    #[test]
+    fn other_object_with_staging_name_is_not_put_in_place() {
+        for has_target in [false, true] {
+            let directory = tempfile::tempdir().unwrap();
+            let directory = directory.path();
+            let mut observed = LastObservation::Absent;
+            if has_target {
+                fs::write(directory.join("f"), "old").unwrap();
+                observed = LastObservation::Present(fingerprint(directory, "f"));
+            }
+            let mut staging = staged(directory);
+            fs::remove_file(directory.join(STAGING)).unwrap();
+            std::os::unix::fs::symlink("/", directory.join(STAGING)).unwrap();
+
+            assert!(matches!(staging.replace(observed), Err(HostCallError::Changed(_))));
+            assert!(!directory.join("f").is_symlink());
+        }
     }
 
     #[test]
