@@ -115,13 +115,14 @@ pub(super) fn blocks<'c>(capabilities: impl IntoIterator<Item = &'c Capability>)
         }
     }
 
+    let mut of_groups: Vec<_> = groups.iter().map(|group| blocks_of_group(group)).collect();
+    of_groups.retain(|blocks| !blocks.is_empty());
+    of_groups.dedup();
+
+    // A rule may have each attribute of `files` only once.
     let mut blocks: Vec<Block> = Vec::new();
-    for block in groups.iter().flat_map(|group| blocks_of_group(group)) {
-        let is_repeated = match block {
-            Block::Files(..) => blocks.contains(&block),
-            Block::Other(_) => blocks.last() == Some(&block),
-        };
-        if !is_repeated {
+    for block in of_groups.into_iter().flatten() {
+        if matches!(block, Block::Other(_)) || !blocks.contains(&block) {
             blocks.push(block);
         }
     }
@@ -130,13 +131,15 @@ pub(super) fn blocks<'c>(capabilities: impl IntoIterator<Item = &'c Capability>)
 
 /// Returns the blocks for capabilities that differ only in their scope.
 fn blocks_of_group(group: &[&Capability]) -> Vec<Block> {
+    let flag = |name| Block::Files(name, "true".to_owned());
     if group[0].interface != "files" {
-        return block(group).map(Block::Other).into_iter().collect();
+        let flags = group[0].program.as_ref().map(flags_of_program).unwrap_or_default();
+        let own = block(group).map(Block::Other);
+        return own.into_iter().chain(flags.into_iter().map(flag)).collect();
     }
 
     let scopes = || group.iter().map(|capability| capability.scope.as_str());
     let list = |name| Block::Files(name, format!("[{}]", quoted_list(scopes())));
-    let flag = |name| Block::Files(name, "true".to_owned());
     let needs_code = |scope: &str| changes_code(scope.parse().ok().as_slice(), scope.as_bytes());
     match group[0].action.as_str() {
         "write" if scopes().any(needs_code) => vec![list("write"), flag("code")],
@@ -215,15 +218,17 @@ fn program_block(verb: &str, programs: &[&str], request: Option<&ProgramRequest>
         flags.iter().filter(|(_, is_set)| *is_set).map(|(name, _)| (*name, "true".to_owned())),
     );
 
-    // Nothing keeps a program from making links, or root from giving files away.
+    aligned_block("processes", &settings)
+}
+
+/// Returns the flags of `files` that a program needs. Nothing keeps it from making links, or root from giving files away.
+fn flags_of_program(request: &ProgramRequest) -> Vec<&'static str> {
+    if request.writes.is_empty() {
+        return Vec::new();
+    }
     let can_be_root = request.users.is_empty()
         || request.users.iter().any(|user| user == "root" || user.contains('*'));
-    let file_flags = [("links", true), ("chown", can_be_root)];
-    let file_flags =
-        file_flags.iter().filter(|(_, is_needed)| *is_needed && !request.writes.is_empty());
-    file_flags.fold(aligned_block("processes", &settings), |blocks, (flag, _)| {
-        format!("{blocks}  files {{ {flag} = true }}\n")
-    })
+    if can_be_root { vec!["links", "chown"] } else { vec!["links"] }
 }
 
 #[cfg(test)]
