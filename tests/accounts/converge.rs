@@ -183,7 +183,7 @@ fn password_hash_is_never_reported() {
     assert_all(&node.apply("site"), Outcome::Unchanged);
     node.compile("site", &site());
     let mut unlocking = node.request("site", RunMode::Apply);
-    unlocking.allow_older = true;
+    unlocking.waivers.allow_older = true;
     let _ = apply(&unlocking, &Recorder::default()).unwrap();
     assert_eq!(hash(&node, "web"), HASH);
 }
