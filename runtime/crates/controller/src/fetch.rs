@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{Read as _, Write as _};
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::path::{Component, Path};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -23,14 +23,6 @@ use crate::manifest::{
 use crate::preparation::{ParsedManifest, Preparation};
 use crate::request::CompileRequest;
 use crate::sources::{AcquireError, DownloadProgress};
-
-/// Command of git that writes the files of a commit as a tar archive.
-const GIT_ARCHIVE_COMMAND: &str = "archive --format=tar";
-
-/// Attributes that keep all files as they were committed. Others could make the digest depend on
-/// the machine.
-const VERBATIM_GIT_ATTRIBUTES: &str =
-    "* -export-subst -export-ignore -text -eol -ident -filter -working-tree-encoding\n";
 
 /// Maximum size of the files in a repository, in bytes.
 const MAX_REPOSITORY_BYTES: u64 = 1 << 30;
@@ -159,7 +151,7 @@ fn copy_repository(
     directory: &Path,
 ) -> Result<(Locked, Vec<String>), String> {
     let copies = directory.join(COPIES_DIRECTORY);
-    let io = |error: std::io::Error| format!("cannot write to `{}`: {error}", copies.display());
+    let io = |error: io::Error| format!("cannot write to `{}`: {error}", copies.display());
     create_copies_directory(directory, COPIES_DIRECTORY).map_err(io)?;
     let staging = tempfile::Builder::new().prefix(".new-").tempdir_in(&copies).map_err(io)?;
     let clone = staging.path().join("git");
@@ -218,28 +210,30 @@ pub fn export_commit(
     directory: &Path,
 ) -> Result<Vec<String>, String> {
     let git_dir = format!("--git-dir={}", repository.display());
-    let left_out = links_and_submodules(&list_tree(&git_dir, commit)?);
-    fs::create_dir_all(repository.join("info"))
-        .and_then(|()| fs::write(repository.join("info/attributes"), VERBATIM_GIT_ATTRIBUTES))
-        .and_then(|()| fs::create_dir(directory))
-        .map_err(|error| format!("cannot write to `{}`: {error}", directory.display()))?;
-    unpack(&git_dir, commit, directory).map(|()| left_out)
+    let list = list_tree(&git_dir, commit)?;
+    let entries = tree_entries(&list)?;
+
+    write_entries(&git_dir, &entries, directory)
+        .map_err(|error| format!("cannot copy the repository: {error}"))?;
+
+    let left_out = entries.iter().filter(|entry| [LINK_MODE, SUBMODULE_MODE].contains(&entry.mode));
+    Ok(left_out.map(|entry| entry.path.to_string_lossy().into_owned()).collect())
 }
 
 /// Creates the directory of the copies. A checkout of the manifest can bring links, so none is
 /// followed.
-pub(crate) fn create_copies_directory(directory: &Path, copies: &str) -> std::io::Result<()> {
+pub(crate) fn create_copies_directory(directory: &Path, copies: &str) -> io::Result<()> {
     let mut path = directory.to_owned();
     for name in copies.split('/') {
         path.push(name);
         if path.is_symlink() {
-            return Err(std::io::Error::other(format!("`{}` is a symbolic link", path.display())));
+            return Err(io::Error::other(format!("`{}` is a symbolic link", path.display())));
         }
         fs::create_dir_all(&path)?;
     }
     // Git ignores the directory without an entry in the user's own `.gitignore`.
     match fs::File::create_new(path.with_file_name(".gitignore")) {
-        Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
         file => file?.write_all(b"*\n"),
     }
 }
@@ -264,54 +258,110 @@ fn list_tree(git_dir: &str, commit: &str) -> Result<Vec<u8>, String> {
     }
 }
 
-/// Returns the symbolic links and submodules in the output of `git ls-tree -z`.
-fn links_and_submodules(list: &[u8]) -> Vec<String> {
-    let list = String::from_utf8_lossy(list);
-    let entries = list.split('\0').filter_map(|entry| entry.split_once('\t'));
-    let is_left_out =
-        |(mode, _): &(&str, &str)| mode.starts_with("120000") || mode.starts_with("160000");
-    entries.filter(is_left_out).map(|(_, path)| path.to_owned()).collect()
+const TREE_MODE: &str = "040000";
+const EXECUTABLE_MODE: &str = "100755";
+const LINK_MODE: &str = "120000";
+const SUBMODULE_MODE: &str = "160000";
+
+/// An entry in the output of `git ls-tree -z`.
+struct TreeEntry<'l> {
+    mode: &'l str,
+    id: &'l str,
+    path: &'l Path,
 }
 
-/// Writes the files of a commit to a directory, without links.
-fn unpack(git_dir: &str, commit: &str, directory: &Path) -> Result<(), String> {
-    let mut command = git_command();
-    command
-        .args(["-c", "core.autocrlf=false"])
-        .arg(git_dir)
-        .args(GIT_ARCHIVE_COMMAND.split(' '))
-        .arg(commit);
-    let mut child =
-        command.stdout(Stdio::piped()).spawn().map_err(|error| spawn_error_message(&error))?;
-    let Some(output) = child.stdout.take() else { return Err("it has no output".to_owned()) };
-    let mut archive = tar::Archive::new(output);
-    let mut size = 0;
-    let unpacked = archive.entries().and_then(|entries| {
-        for entry in entries {
-            let mut entry = entry?;
-            size += entry.size();
-            if size > MAX_REPOSITORY_BYTES {
-                return Err(std::io::Error::other(format!(
-                    "it is larger than {} MiB",
-                    MAX_REPOSITORY_BYTES >> 20
-                )));
-            }
-            let is_plain =
-                entry.path()?.components().all(|part| matches!(part, Component::Normal(_)));
-            if is_plain
-                && (entry.header().entry_type().is_file() || entry.header().entry_type().is_dir())
-            {
-                entry.unpack_in(directory)?;
-            }
+/// Returns the entries that are no directories. Fails for a path that git would not check out either.
+fn tree_entries(list: &[u8]) -> Result<Vec<TreeEntry<'_>>, String> {
+    let mut entries = Vec::new();
+    for line in list.split(|byte| *byte == 0).filter(|line| !line.is_empty()) {
+        let entry = parse_entry(line).filter(|entry| entry.path.components().all(is_plain_name));
+        let Some(entry) = entry else {
+            let path = line.splitn(2, |byte| *byte == b'\t').last().unwrap_or_default();
+            return Err(format!("the commit has the invalid path `{}`", path.escape_ascii()));
+        };
+        if entry.mode != TREE_MODE {
+            entries.push(entry);
         }
-        Ok(())
-    });
-    // Git fails if nobody reads the padding.
-    let unpacked =
-        unpacked.and_then(move |()| std::io::copy(&mut archive.into_inner(), &mut std::io::sink()));
-    let status = child.wait().map_err(|error| error.to_string())?;
-    unpacked.map_err(|error| format!("cannot copy the repository: {error}"))?;
-    if status.success() { Ok(()) } else { Err("`git archive` failed".to_owned()) }
+    }
+    Ok(entries)
+}
+
+fn parse_entry(line: &[u8]) -> Option<TreeEntry<'_>> {
+    let mut parts = line.splitn(2, |byte| *byte == b'\t');
+    let (mode, kind_and_id) = str::from_utf8(parts.next()?).ok()?.split_once(' ')?;
+    let (_, id) = kind_and_id.split_once(' ')?;
+
+    #[cfg(unix)]
+    let path: &std::ffi::OsStr = std::os::unix::ffi::OsStrExt::from_bytes(parts.next()?);
+    #[cfg(not(unix))]
+    let path = str::from_utf8(parts.next()?).ok()?;
+    Some(TreeEntry { mode, id, path: Path::new(path) })
+}
+
+/// With `.git`, a commit would bring settings of git, which can run commands. Windows has further spellings of that name.
+fn is_plain_name(part: Component<'_>) -> bool {
+    let Component::Normal(name) = part else { return false };
+    let name = name.to_string_lossy().to_ascii_lowercase();
+    ![".git", "git~1"].contains(&name.trim_end_matches([' ', '.']))
+}
+
+/// Writes the files as they were committed, without links. No archive lies in between, whose reader could see other names.
+fn write_entries(git_dir: &str, entries: &[TreeEntry<'_>], directory: &Path) -> io::Result<()> {
+    let mut command = git_command();
+    command.args([git_dir, "cat-file", "--batch"]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = OwnedChild(command.spawn()?);
+    let mut requests = child.0.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
+    let mut answers = BufReader::new(child.0.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?);
+
+    create_directories(directory)?;
+    let mut room = MAX_REPOSITORY_BYTES;
+    for entry in entries {
+        let path = directory.join(entry.path);
+        create_directories(path.parent().unwrap_or(directory))?;
+        match entry.mode {
+            LINK_MODE => continue,
+            SUBMODULE_MODE => {
+                create_directories(&path)?;
+                continue;
+            }
+            _ => writeln!(requests, "{}", entry.id)?,
+        }
+
+        // The answer is `ID blob SIZE`, the content, and a newline.
+        let mut header = String::new();
+        answers.read_line(&mut header)?;
+        let size = header.trim_end().split_once(" blob ").and_then(|(_, size)| size.parse().ok());
+        let size: u64 = size.ok_or_else(|| io::Error::other("it lacks the content of a file"))?;
+        room = room.checked_sub(size).ok_or_else(|| {
+            io::Error::other(format!("it is larger than {} MiB", MAX_REPOSITORY_BYTES >> 20))
+        })?;
+
+        io::copy(&mut answers.by_ref().take(size), &mut fs::File::create_new(&path)?)?;
+        answers.read_exact(&mut [0])?;
+        set_mode(&path, if entry.mode == EXECUTABLE_MODE { 0o755 } else { 0o644 })?;
+    }
+    Ok(())
+}
+
+fn create_directories(path: &Path) -> io::Result<()> {
+    let missing: Vec<_> = path.ancestors().take_while(|path| !path.is_dir()).collect();
+    for path in missing.into_iter().rev().filter(|path| !path.as_os_str().is_empty()) {
+        fs::create_dir(path)?;
+        set_mode(path, 0o755)?;
+    }
+    Ok(())
+}
+
+/// A copy must not depend on the umask.
+#[cfg(unix)]
+fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
+    fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(mode))
+}
+
+#[cfg(not(unix))]
+#[expect(clippy::unnecessary_wraps, reason = "it can fail on Unix")]
+fn set_mode(_path: &Path, _mode: u32) -> io::Result<()> {
+    Ok(())
 }
 
 /// Returns `git` without transports that run other programs, and without questions for passwords.
@@ -347,4 +397,27 @@ pub(crate) fn write_lock(directory: &Path, lock: &Lock) -> Result<(), String> {
     }
     private_directory::replace(&path, text.as_bytes(), 0o644, Durability::Cached)
         .map_err(|error| format!("cannot write `{}`: {error}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commit_brings_no_path_that_git_would_refuse() {
+        for (path, is_valid) in [
+            ("a/b", true),
+            (".gitignore", true),
+            ("a\n13 path=.git\nb", true),
+            (".git", false),
+            ("a/.GIT/config", false),
+            (".git. ", false),
+            ("a/../b", false),
+            ("/a", false),
+        ] {
+            let list = format!("100644 blob 0a\t{path}\0");
+            let found = tree_entries(list.as_bytes()).ok().map(|entries| entries[0].path);
+            assert_eq!(found, is_valid.then_some(Path::new(path)), "{path:?}");
+        }
+    }
 }
