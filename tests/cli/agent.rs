@@ -881,7 +881,7 @@ mod root {
         );
         agent.write("infra/site.hcl", named("site") + &role);
         commit("infra", r#"rm -r www; echo '{"roles":{}}' > runtime.lock"#);
-        agent.assert_keeps("one", 4, "does not pin");
+        agent.assert_keeps("one", 74, "does not pin");
 
         agent.write("infra/site.hcl", named("renamed").replace("/etc/motd", "/etc/other"));
         commit("infra", "rm runtime.lock");

@@ -232,7 +232,7 @@ impl GitSource {
         let mut command =
             Command::new(agent.environment.program.as_deref().unwrap_or("runtime".as_ref()));
         command
-            .arg("fetch")
+            .args(["fetch", "--locked-roles"])
             .arg(manifest)
             .args(agent.settings.allow_urls.iter().map(|url| format!("--set=allow_urls={url}")));
         command.args(

@@ -44,14 +44,24 @@ pub struct FetchedRepository {
     pub left_out: Vec<String>,
 }
 
-/// Copies the repositories of all roles that a manifest uses, and writes `runtime.lock`. With
-/// `update`, takes the newest commit of each branch instead of the one in the lock file.
+/// What [`fetch`] may change in `runtime.lock`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pins {
+    /// Nothing. A manifest then learns nothing from a repository whose content its author does not know.
+    Keep,
+    /// It pins new repositories.
+    Add,
+    /// It takes the newest commit of each branch.
+    Update,
+}
+
+/// Copies the repositories of all roles that a manifest uses, and writes `runtime.lock`.
 ///
 /// # Errors
 /// If `git` fails, or a commit has other content than before. Complete copies stay.
 pub fn fetch(
     request: &CompileRequest,
-    update: bool,
+    pins: Pins,
 ) -> Result<Vec<FetchedRepository>, ControllerError> {
     let mut done = BTreeSet::new();
     let mut fetched = Vec::new();
@@ -76,11 +86,20 @@ pub fn fetch(
         }
         let files = open_directory(&directory)?;
         let mut lock = Lock::read(&files).map_err(failed)?;
-        let known = if update { None } else { lock.roles.get(&repository.source()).cloned() };
+        let known =
+            if pins == Pins::Update { None } else { lock.roles.get(&repository.source()).cloned() };
+        if pins == Pins::Keep && known.is_none() {
+            return Err(failed(format!(
+                "`{LOCK_FILE}` does not pin it; run `runtime fetch`, and commit that file"
+            )));
+        }
+
         let is_new = known.is_none() || lock.check(repository, &files).is_err();
         let (locked, left_out) = match known {
             Some(locked) if !is_new => (locked, Vec::new()),
-            known => copy_repository(repository, known.as_ref(), &directory).map_err(failed)?,
+            known => {
+                copy_repository(repository, known.as_ref(), pins, &directory).map_err(failed)?
+            }
         };
         fetched.push(FetchedRepository {
             source: repository.source(),
@@ -148,6 +167,7 @@ pub(crate) fn open_directory(path: &Path) -> Result<ManifestDirectory, Controlle
 fn copy_repository(
     repository: &Repository,
     locked: Option<&Locked>,
+    pins: Pins,
     directory: &Path,
 ) -> Result<(Locked, Vec<String>), String> {
     let copies = directory.join(COPIES_DIRECTORY);
@@ -183,6 +203,12 @@ fn copy_repository(
     let files = ManifestDirectory::open(staging.path()).map_err(io)?;
     let digest = digest("files", &files).map_err(|error| error.describe())?;
     if let Some(locked) = locked.filter(|locked| locked.digest != digest) {
+        // With the true digest, the next commit could pin a repository that only root may read.
+        if pins == Pins::Keep {
+            return Err(format!(
+                "it has other files than `{LOCK_FILE}` pins; run `runtime fetch`, and commit that file"
+            ));
+        }
         let reason = format!(
             "commit {commit} has the digest {digest}, but `{LOCK_FILE}` has {}",
             locked.digest

@@ -41,7 +41,7 @@ use std::sync::Arc;
 pub use drafts::DraftChecker;
 pub use encrypted::{Decryption, DecryptionKeys};
 pub use error::ControllerError;
-pub use fetch::{FetchedRepository, PinnedDownload, export_commit, fetch, git_command, pin};
+pub use fetch::{FetchedRepository, PinnedDownload, Pins, export_commit, fetch, git_command, pin};
 pub use host_bundle::HostBundle;
 pub use input_files::{manifest_directory, read_text};
 pub use inventory::HostsFile;

@@ -4,7 +4,7 @@ use host_access::terminal::line;
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::output::{CommandOutput, CommandResult};
-use runtime_controller::{FetchedModule, ModuleFetchOptions};
+use runtime_controller::{FetchedModule, ModuleFetchOptions, Pins};
 use runtime_distribution::DistributionError;
 use serde_json::json;
 
@@ -20,7 +20,14 @@ pub(super) fn run(
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
     let request = context::validate_request(&args.manifest, &args.options, environment)?;
-    let fetched = runtime_controller::fetch(&request, args.update)?;
+    let pins = if args.locked_roles {
+        Pins::Keep
+    } else if args.update {
+        Pins::Update
+    } else {
+        Pins::Add
+    };
+    let fetched = runtime_controller::fetch(&request, pins)?;
     let mut text = String::new();
     let mut roles = Vec::new();
     for one in &fetched {
