@@ -238,15 +238,21 @@ impl AgentRun<'_> {
     }
 
     /// Refuses an assignment that does not follow all earlier ones. Only keys count that may assign these
-    /// `owners` now, so that neither a thief nor another team can shut out the right key.
+    /// `owners` now, so that neither a thief nor another team can shut out the right key. For the same reason, a key
+    /// that may assign only some of them does not count with a time in the future.
     fn check_order(
         &self,
         assignment: &Assignment,
         owners: &[&OwnerName],
     ) -> Result<(), DistributionError> {
         let positions = self.state.positions.get(&assignment.channel).into_iter().flatten();
+        let shares_owner = |key| owners.iter().any(|owner| self.check_key(key, &[owner]).is_ok());
+        let now = runtime_distribution::unix_time();
         let mut positions = positions
-            .filter(|(key, _)| self.check_key(key, owners).is_ok())
+            .filter(|(key, position)| {
+                let is_past = position.release.pushed_at / 1_000 <= now;
+                self.check_key(key, owners).is_ok() || (is_past && shares_owner(key))
+            })
             .map(|(_, assignment)| assignment);
         // A later signature does not help an earlier push: a registry may have had it renewed.
         let Some(last) = positions.find(|position| {
