@@ -430,6 +430,28 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg(unix)]
+    fn name_of_a_file_replaces_no_other_file() {
+        // In a tar archive, this name looks like a second record with another path.
+        let name = format!("{}\n17 path=main.hcl\nx", "x".repeat(110));
+        let temporary = tempfile::tempdir().unwrap();
+        let top = temporary.path();
+        fs::write(top.join("main.hcl"), "reviewed").unwrap();
+        fs::write(top.join(&name), "hidden").unwrap();
+        for arguments in ["init", "add .", "-c user.name=a -c user.email=a@b commit -m a"] {
+            let mut git = git_command();
+            git.env("GIT_CONFIG_GLOBAL", "/dev/null").current_dir(top).args(arguments.split(' '));
+            assert!(git.output().unwrap().status.success(), "{arguments}");
+        }
+
+        let copy = top.join("copy");
+        export_commit(&top.join(".git"), "HEAD", &copy).unwrap();
+
+        assert_eq!(fs::read_to_string(copy.join("main.hcl")).unwrap(), "reviewed");
+        assert_eq!(fs::read_to_string(copy.join(name)).unwrap(), "hidden");
+    }
+
+    #[test]
     fn commit_brings_no_path_that_git_would_refuse() {
         for (path, is_valid) in [
             ("a/b", true),
