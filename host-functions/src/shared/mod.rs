@@ -1,4 +1,4 @@
-//! What all interfaces share: the generated types, the state of a run and of an attempt, and the linker.
+//! Shared parts of all interfaces: the generated types, the state of a run and of an attempt, and the linker.
 
 pub mod bindings;
 pub mod contract;

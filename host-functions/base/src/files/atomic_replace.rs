@@ -173,7 +173,7 @@ impl StagedObject {
         Err(restore_failed(resolved, &self.name, Errno::BUSY))
     }
 
-    /// Fails unless the staging name still has the staged object. A rename moves whatever has the name.
+    /// Fails unless the staging name still has the staged object. A rename does not check that.
     fn require_staged(&self) -> Result<(), HostCallError> {
         if self.staged_fingerprint()?.identity == self.identity {
             Ok(())

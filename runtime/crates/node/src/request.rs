@@ -115,7 +115,7 @@ pub struct Waivers {
     pub without_policy: bool,
 }
 
-/// Where the manifest comes from. It decides which project a run belongs to, and which access it may give back.
+/// Source of the manifest. It decides which project a run belongs to, and which access it may give back.
 #[derive(Debug, Clone, Default)]
 pub struct Provenance {
     pub author: Option<RunAuthor>,

@@ -29,7 +29,7 @@ pub(super) enum Answer {
     },
 }
 
-/// What a turn does after its check.
+/// Step of a turn after its check.
 #[derive(Debug, PartialEq)]
 pub(super) enum Next {
     End(Conclusion),
@@ -97,7 +97,7 @@ pub(super) fn after_check(found: Found, answer: Answer) -> Next {
 pub(super) struct Sighting {
     /// What the module wants to do. `None` if the object is as declared.
     pub action: Option<Action>,
-    /// True if the manifest lets runs manage an object that exists, whoever has made it.
+    /// True if the manifest lets runs manage an existing object that they did not create.
     pub adopts: bool,
     /// True if the manifest declares that the object must not exist.
     pub is_absent: bool,
@@ -159,7 +159,7 @@ pub(super) struct Doubts {
     /// In a plan: an earlier step of the run decides what the resource has to do.
     pub earlier_change: Option<&'static str>,
     pub missing_answer: Option<MissingAnswer>,
-    /// What the host could not do of the change, such as ending a session.
+    /// Part of the change that the host could not do, such as ending a session.
     pub shortfall: Option<String>,
 }
 
@@ -224,7 +224,7 @@ pub(super) fn stuck_reason(deletion: Deletion, ending: &Ending) -> Option<&str> 
 /// What the run knows about where an object has come from.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Provenance {
-    /// True if the manifest lets runs manage an object that exists, whoever has made it.
+    /// True if the manifest lets runs manage an existing object that they did not create.
     pub adopts: bool,
     pub has_run_command: bool,
     /// True if another object has taken the place of the recorded one.
