@@ -13,6 +13,7 @@
 #   Afterwards, write them into `hosts.hcl`.
 # - On Ubuntu, `ssh.socket` stays on, and gets the new port at once.
 # - If you set `port` or `from`, and use the role `firewall`, give that role `ssh_port = null`.
+# - If you remove the role, the settings of sshd, its port and its firewall rule are kept. Otherwise sshd would accept passwords again.
 
 manifest {
   systems = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]

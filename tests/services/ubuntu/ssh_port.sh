@@ -23,4 +23,5 @@ reach_port 2222; exits 0 plan --on web
 rm hosts.hcl; drop_in=/etc/systemd/system/ssh.socket.d/old.conf
 printf '[Socket]\nListenStream=7005\n' | install -Dm 644 /dev/stdin $drop_in; exits 1 apply; grep 'old.conf.* opens another port' output; rm $drop_in
 printf 'role "ssh" { port = 2223 }\nrole "firewall" { ssh_port = null }\n' | settle; is_open 2223
-remove; login ubuntu@10.0.0.2 true
+# The port outlives the role, and so does its rule in the firewall.
+remove; login -p 2223 ubuntu@10.0.0.2 true
