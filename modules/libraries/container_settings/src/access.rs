@@ -24,6 +24,10 @@ const NODE_PATHS: [&str; 14] = [
     "/var/lib/docker",
 ];
 
+/// Beginnings of the kernel's settings of which each container has its own copy.
+const NAMESPACED_SYSCTLS: [&str; 5] =
+    ["fs.mqueue.", "kernel.msg", "kernel.sem", "kernel.shm", "net."];
+
 /// Capabilities that both engines give each container.
 const DEFAULT_CAPABILITIES: [&str; 10] = [
     "CHOWN",
@@ -82,8 +86,8 @@ fn is_contained(option: &str) -> bool {
         && match flag {
             "--add-host" | "--cap-drop" | "--cpus" | "--dns" | "--group-add" | "--hostname"
             | "--init" | "--ip" | "--ip6" | "--memory" | "--network-alias" | "--pids-limit"
-            | "--read-only" | "--shm-size" | "--stop-timeout" | "--sysctl" | "--ulimit"
-            | "--workdir" => true,
+            | "--read-only" | "--shm-size" | "--stop-timeout" | "--ulimit" | "--workdir" => true,
+            "--sysctl" => NAMESPACED_SYSCTLS.iter().any(|start| value.starts_with(start)),
             "--cap-add" => DEFAULT_CAPABILITIES.contains(&value),
             "--log-driver" => ["journald", "json-file", "local", "none"].contains(&value),
             // With `path`, podman writes the output of the container to any file.
@@ -100,10 +104,22 @@ fn is_contained(option: &str) -> bool {
         }
 }
 
+/// Returns true for a path in a container at which the engine mounts or masks parts of the kernel, as root. A link
+/// that the container leaves in a volume there would redirect the engine at the next start.
+fn is_prepared_by_engine(target: &str) -> bool {
+    let is_beneath = |directory| Path::new(target).starts_with(directory);
+    target == "/"
+        || (["/dev", "/proc", "/sys"].into_iter().any(is_beneath) && !is_beneath("/dev/shm"))
+}
+
 fn is_contained_mount(text: &str) -> bool {
     let options = text.split(':').nth(2).unwrap_or_default();
-    let source =
-        Mount::parse(text).and_then(|mount| mount.source).filter(|source| source.starts_with('/'));
+    let mount = Mount::parse(text);
+    if mount.as_ref().is_some_and(|mount| is_prepared_by_engine(&mount.target)) {
+        return false;
+    }
+
+    let source = mount.and_then(|mount| mount.source).filter(|source| source.starts_with('/'));
     let has_one_mode = has_only(options, &["nocopy", "ro", "z", "Z"])
         || has_only(options, &["nocopy", "rw", "z", "Z"]);
     has_one_mode && !source.is_some_and(|path| exposes_node(&path))
@@ -175,13 +191,14 @@ mod tests {
     #[test]
     fn whatever_reaches_the_node_is_privileged() {
         let options = "--privileged --pid=host --ipc=host --device=/dev/sda --cap-add=sys_admin --cap-add=ALL --cap-add=KILL,SYS_ADMIN --volumes-from=a \
-    --network=container:a --security-opt=seccomp=unconfined --log-opt=path=/etc/cron.d/a --log-opt=max-size=1m,path=/a --tmpfs=/a:bind --memory=much --dns";
+    --network=container:a --security-opt=seccomp=unconfined --log-opt=path=/etc/cron.d/a --log-opt=max-size=1m,path=/a --tmpfs=/a:bind --memory=much --dns \
+    --sysctl=kernel.core_pattern=x --sysctl=vm.swappiness=1";
         for option in options.split(' ') {
             assert!(!is_contained(option), "{option}");
         }
-        for option in "--memory=1g --cap-add=cap_chown --cap-drop=ALL --read-only --tmpfs=/a:size=1m --log-opt=max-size=1m".split(' ') { assert!(is_contained(option), "{option}"); }
-        for mount in "/:/a:ro /srv/../:/a /var:/a /run:/a /var/run/docker.sock:/a:ro //proc/1:/a /srv:/a:rshared /srv:/a:ro,U /srv:/a:ro,rw".split(' ') { assert!(!is_contained_mount(mount), "{mount}"); }
-        for mount in "/a dev:/a /srv:/a:ro,z /run/postgresql:/a /development:/a".split(' ') {
+        for option in "--memory=1g --cap-add=cap_chown --cap-drop=ALL --read-only --tmpfs=/a:size=1m --log-opt=max-size=1m --sysctl=net.core.somaxconn=1024".split(' ') { assert!(is_contained(option), "{option}"); }
+        for mount in "/:/a:ro /srv/../:/a /var:/a /run:/a /var/run/docker.sock:/a:ro //proc/1:/a /srv:/a:rshared /srv:/a:ro,U /srv:/a:ro,rw data:/dev /srv:/a/../proc/sys:ro /sys".split(' ') { assert!(!is_contained_mount(mount), "{mount}"); }
+        for mount in "/a dev:/a /srv:/a:ro,z /run/postgresql:/a /development:/a data:/dev/shm data:/development".split(' ') {
             assert!(is_contained_mount(mount), "{mount}");
         }
     }
