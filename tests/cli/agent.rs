@@ -883,6 +883,16 @@ mod root {
         commit("infra", r#"rm -r www; echo '{"roles":{}}' > runtime.lock"#);
         agent.assert_keeps("one", 74, "does not pin");
 
+        // Nothing listens at these addresses, so a request would fail with another message.
+        let module = "module \"a\" { source = \"oci://127.0.0.1:1/a:1\" }\n";
+        let download =
+            "resource \"file\" \"a\" {\npath = \"/a\"\nsource = \"https://127.0.0.1:1/a\"\n}\n";
+        for unpinned in [module, download] {
+            agent.write("infra/site.hcl", named("site") + unpinned);
+            commit("infra", "true");
+            agent.assert_keeps("one", 74, "does not pin");
+        }
+
         agent.write("infra/site.hcl", named("renamed").replace("/etc/motd", "/etc/other"));
         commit("infra", "rm runtime.lock");
         assert!(agent.run_agent().exits_with(3).stderr.contains("`site` is no longer assigned"));

@@ -14,7 +14,6 @@ use runtime_controller::manifest::LOCK_FILE;
 use runtime_controller::{export_commit, git_command, manifest_directory};
 use runtime_distribution::{DistributionError, unix_time};
 use runtime_model::project::OriginDigest;
-use serde_json::Value as Json;
 
 use crate::run::AgentRun;
 use crate::state::Revision;
@@ -220,9 +219,7 @@ impl GitSource {
         if !path.exists() {
             return Ok(());
         }
-        let read =
-            || serde_json::from_slice(&fs::read(&path).unwrap_or_default()).unwrap_or_default();
-        let committed: Json = read();
+
         // Only the node decides what it downloads, so `fetch` must not find the settings of the repository.
         let settings = path.with_file_name("runtime.hcl");
         if settings.exists() {
@@ -232,23 +229,13 @@ impl GitSource {
         let mut command =
             Command::new(agent.environment.program.as_deref().unwrap_or("runtime".as_ref()));
         command
-            .args(["fetch", "--locked-roles"])
+            .args(["fetch", "--locked"])
             .arg(manifest)
             .args(agent.settings.allow_urls.iter().map(|url| format!("--set=allow_urls={url}")));
         command.args(
             agent.settings.ca_file.iter().map(|path| format!("--set=ca_file={}", path.display())),
         );
         self.output(command, FETCH_TIMEOUT)?;
-        let fetched = read();
-        for (kind, pins) in fetched.as_object().into_iter().flatten() {
-            let mut pins = pins.as_object().into_iter().flatten();
-            if let Some((name, _)) = pins.find(|(name, pin)| committed[kind][name] != **pin) {
-                let message =
-                    format!("`{LOCK_FILE}` does not pin `{}`", host_access::text::escape(name));
-                let hint = "run `runtime fetch`, and commit that file";
-                return Err(DistributionError::refused(message).with_hint(hint).into());
-            }
-        }
         Ok(())
     }
 }

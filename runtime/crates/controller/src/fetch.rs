@@ -44,15 +44,28 @@ pub struct FetchedRepository {
     pub left_out: Vec<String>,
 }
 
-/// What [`fetch`] may change in `runtime.lock`.
+/// What a fetch may change in `runtime.lock`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pins {
-    /// Nothing. A manifest then learns nothing from a repository whose content its author does not know.
+    /// Nothing. A manifest then learns nothing from a source whose content its author does not know.
     Keep,
-    /// It pins new repositories.
+    /// It pins new sources.
     Add,
-    /// It takes the newest commit of each branch.
+    /// It takes the newest content of each source.
     Update,
+}
+
+impl Pins {
+    /// Returns the pin that the fetch must follow, or `None` if it takes what the source has now.
+    pub(crate) fn choose<Pin>(self, known: Option<Pin>) -> Result<Option<Pin>, String> {
+        match (self, known) {
+            (Self::Keep, None) => Err(format!(
+                "`{LOCK_FILE}` does not pin it; run `runtime fetch`, and commit that file"
+            )),
+            (Self::Update, _) => Ok(None),
+            (_, known) => Ok(known),
+        }
+    }
 }
 
 /// Copies the repositories of all roles that a manifest uses, and writes `runtime.lock`.
@@ -86,13 +99,7 @@ pub fn fetch(
         }
         let files = open_directory(&directory)?;
         let mut lock = Lock::read(&files).map_err(failed)?;
-        let known =
-            if pins == Pins::Update { None } else { lock.roles.get(&repository.source()).cloned() };
-        if pins == Pins::Keep && known.is_none() {
-            return Err(failed(format!(
-                "`{LOCK_FILE}` does not pin it; run `runtime fetch`, and commit that file"
-            )));
-        }
+        let known = pins.choose(lock.roles.get(&repository.source()).cloned()).map_err(failed)?;
 
         let is_new = known.is_none() || lock.check(repository, &files).is_err();
         let (locked, left_out) = match known {
@@ -123,14 +130,14 @@ pub struct PinnedDownload {
 }
 
 /// Downloads each address for which neither the manifest nor `runtime.lock` has a checksum, and
-/// writes its checksum there. With `update`, also downloads those of the lock file. Pins of other
+/// writes its checksum there. With [`Pins::Update`], also downloads those of the lock file. Pins of other
 /// inputs stay.
 ///
 /// # Errors
 /// If an address is not allowed, or cannot be fetched. Earlier pins stay.
 pub fn pin(
     request: &CompileRequest,
-    update: bool,
+    pins: Pins,
     progress: Arc<dyn DownloadProgress>,
 ) -> Result<Vec<PinnedDownload>, ControllerError> {
     let directory = ParsedManifest::new(request)?.directory;
@@ -147,7 +154,7 @@ pub fn pin(
                 error.hint().iter().fold(error.to_string(), |text, hint| format!("{text}; {hint}")),
             )
         };
-        let pinned = if update { None } else { known };
+        let pinned = pins.choose(known).map_err(failed)?;
         let checksum =
             pinned.map_or_else(|| acquirer.checksum_of(&address).map_err(explained), Ok)?;
         lock.downloads.insert(address.clone(), checksum);

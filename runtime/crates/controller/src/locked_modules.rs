@@ -12,7 +12,7 @@ use runtime_signing::ModuleMetadata;
 
 use crate::error::ControllerError;
 use crate::error::fetch_error;
-use crate::fetch::{create_copies_directory, open_directory, write_lock};
+use crate::fetch::{Pins, create_copies_directory, open_directory, write_lock};
 use crate::manifest::{
     LOCK_FILE, Lock, LockedModule, MODULES_DIRECTORY, ManifestDirectory, ModuleBlock, ModuleSource,
 };
@@ -81,8 +81,7 @@ const REQUIRED: &str = " (required)";
 
 pub struct ModuleFetchOptions<'a> {
     pub client: &'a ClientSettings,
-    /// True to take what each tag names now.
-    pub update: bool,
+    pub pins: Pins,
     /// Modules whose upgrade may have [`concerns`](FetchedModule::concerns).
     pub accepted: &'a [TypeName],
 }
@@ -194,11 +193,10 @@ fn fetch_module(
             .is_ok_and(|copy| module.describes(&copy))
     };
     let is_current = |module: &&LockedModule| {
-        !options.update
-            && module.source == source
-            && signer.as_ref().is_none_or(|key| *key == module.signer)
+        module.source == source && signer.as_ref().is_none_or(|key| *key == module.signer)
     };
-    if let Some(locked) = earlier.filter(is_current) {
+    let pinned = options.pins.choose(earlier.filter(is_current));
+    if let Some(locked) = pinned.map_err(|reason| fetch_error(&source, &reason))? {
         if has_copy(locked) {
             return Ok((result(locked.clone(), false), Vec::new()));
         }

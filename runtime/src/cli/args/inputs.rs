@@ -212,9 +212,9 @@ pub struct FetchArgs {
     /// content of each URL, instead of those in `runtime.lock`
     #[arg(long)]
     pub update: bool,
-    /// For the agent: fail for a role that the lock file does not pin.
+    /// For the agent: fail for a role, module or download that the lock file does not pin.
     #[arg(long, hide = true)]
-    pub locked_roles: bool,
+    pub locked: bool,
     /// Take this module although it asks for more, is older or has another signer; can be repeated
     #[arg(long = "accept", value_name = "MODULE")]
     pub accepted: Vec<runtime_model::ids::TypeName>,

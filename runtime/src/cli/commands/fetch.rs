@@ -20,7 +20,7 @@ pub(super) fn run(
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
     let request = context::validate_request(&args.manifest, &args.options, environment)?;
-    let pins = if args.locked_roles {
+    let pins = if args.locked {
         Pins::Keep
     } else if args.update {
         Pins::Update
@@ -42,8 +42,7 @@ pub(super) fn run(
         roles.push(json!({ "source": one.source, "commit": one.commit, "new": one.is_new, "left_out": one.left_out }));
     }
     let client = environment.client(request.sources.ca_file.as_deref());
-    let options =
-        ModuleFetchOptions { client: &client, update: args.update, accepted: &args.accepted };
+    let options = ModuleFetchOptions { client: &client, pins, accepted: &args.accepted };
     let modules = runtime_controller::fetch_modules(&request, &options)?;
     text.extend(modules.iter().map(|module| describe_module(module, options.refuses(module))));
     let refused: Vec<_> = modules.iter().filter(|module| options.refuses(module)).collect();
@@ -69,7 +68,7 @@ pub(super) fn run(
         .map(|module| json!({ "name": module.name, "locked": module.locked, "new": module.is_new }))
         .collect();
     let mut downloads = Vec::new();
-    for one in runtime_controller::pin(&request, args.update, output.download_bar())? {
+    for one in runtime_controller::pin(&request, pins, output.download_bar())? {
         let word = if one.is_new { "pinned   " } else { "unchanged" };
         text += &format!("{word}  {}  {}\n", line(&one.address), one.checksum.short());
         downloads
