@@ -6,6 +6,7 @@ pub(crate) mod requests;
 pub mod rights;
 #[cfg(test)]
 mod root_tests;
+mod sudo;
 mod undo;
 pub mod ways_in;
 

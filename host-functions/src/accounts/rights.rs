@@ -3,27 +3,24 @@
 
 use std::collections::BTreeSet;
 
+use host_access::AssetName;
 use host_access::text::{escape, escape_bytes, truncate};
-use host_access::{AssetName, join};
-use host_base::tree::resolve::{self, PathTarget};
 use host_drivers::accounts::{Password, files};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use crate::accounts::ways_in::lists_keys_or_rules;
+use crate::accounts::ways_in::lists_ssh_keys;
 use crate::files::FileContent;
 use crate::shared::context::HostContext;
 use crate::shared::node::Node;
 use crate::undo::access::{
-    MAX_FILE_BYTES, has_credential, is_of_ssh_with, is_remark, lists_access, lists_revoked_keys,
+    MAX_FILE_BYTES, has_credential, is_of_ssh_with, is_remark, lists_logins, lists_revoked_keys,
 };
 
 /// The owner of a file with keys chooses its length.
 const MAX_RIGHTS_OF_FILE: usize = 5_000;
 
 const MAX_NAME_BYTES: usize = 60;
-
-const SUDOERS: &str = "/etc/sudoers";
 
 /// The place where a right is written down.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -40,16 +37,15 @@ pub enum RightSource {
 }
 
 impl RightSource {
-    /// Returns the source to which the file at `path` belongs.
-    pub fn of_path(path: &[u8]) -> Self {
-        if path.starts_with(SUDOERS.as_bytes()) {
+    pub(crate) fn of_path(path: &[u8], is_of_sudo: bool) -> Self {
+        if is_of_sudo {
             return Self::Sudo;
         }
         if path.starts_with(b"/etc/ssh/sshd_config") {
             return Self::Sshd;
         }
 
-        let first_file = path.strip_suffix(b"2").filter(|path| lists_keys_or_rules(path));
+        let first_file = path.strip_suffix(b"2").filter(|path| lists_ssh_keys(path));
         Self::File(String::from_utf8_lossy(first_file.unwrap_or(path)).into_owned())
     }
 
@@ -59,17 +55,12 @@ impl RightSource {
     }
 
     /// Returns true if a claim on the path `key` may cover this source.
-    pub fn is_claimed_by(&self, key: &[u8]) -> bool {
+    pub fn is_claimed_by(&self, node: &Node, key: &[u8]) -> bool {
         match (self, key.strip_suffix(b"**")) {
             (Self::File(path), Some(tree)) => path.as_bytes().starts_with(tree),
-            _ => *self == Self::of_path(key),
+            _ => *self == node.right_source(key),
         }
     }
-}
-
-/// Returns true for a file that is worth reading for its rights.
-pub fn may_list_rights(path: &[u8]) -> bool {
-    path.starts_with(b"/etc/") || lists_access(path)
 }
 
 /// One thing that lets somebody in, or lets them do more. It may contain a password hash, so this type has no `Debug`.
@@ -118,29 +109,28 @@ fn quoted(name: &str) -> String {
 }
 
 /// Returns the rights that `text` gives as the content of the file at `path`.
-pub(crate) fn rights_in_file(path: &[u8], text: &str) -> Vec<Right> {
+pub(crate) fn rights_in_file(source: &RightSource, path: &[u8], text: &str) -> Vec<Right> {
     let is_copy_of_own_key = path.ends_with(b".pub") && !path.starts_with(b"/etc/ssh/");
     let names_servers = memchr::memmem::find(path, b"known_hosts").is_some();
     if is_copy_of_own_key || names_servers || is_of_ssh_with(path, "revoked") {
         return Vec::new();
     }
 
-    let source = RightSource::of_path(path);
     let place = escape_bytes(path);
     let text = Zeroizing::new(text.replace("\\\n", " "));
     let mut rights = Vec::new();
     for line in text.lines().map(str::trim) {
         // Only sudo has rules that begin with `#`.
-        if line.starts_with('#') && (source != RightSource::Sudo || is_remark(line)) {
+        if line.starts_with('#') && (*source != RightSource::Sudo || is_remark(line)) {
             continue;
         }
 
         let words: Vec<&str> = line.split_whitespace().collect();
         let mut add = |identity, description| {
-            rights.push(Right::new(&source, identity, description));
+            rights.push(Right::new(source, identity, description));
         };
 
-        if source == RightSource::Sudo {
+        if *source == RightSource::Sudo {
             for (subject, command) in sudo_commands(line) {
                 let description = format!("a sudo rule of {}", quoted(&subject));
                 add(format!("{subject} {command}"), description);
@@ -157,7 +147,7 @@ pub(crate) fn rights_in_file(path: &[u8], text: &str) -> Vec<Right> {
                 add(format!("without options {data}"), description.clone());
             }
             add(data.to_owned(), description);
-        } else if source == RightSource::Sshd {
+        } else if *source == RightSource::Sshd {
             let is_list = |word: &&str| {
                 ["AllowUsers", "AllowGroups"].iter().any(|list| word.eq_ignore_ascii_case(list))
             };
@@ -179,23 +169,23 @@ pub(crate) fn rights_in_file(path: &[u8], text: &str) -> Vec<Right> {
 }
 
 /// Returns the rights of an entry that a resource has declared for the file at `path`: a line, or the data of a key.
-pub fn declared_rights(path: &[u8], entry: &str) -> Vec<Right> {
+pub fn declared_rights(source: &RightSource, path: &[u8], entry: &str) -> Vec<Right> {
     if entry.contains(char::is_whitespace) {
-        return rights_in_file(path, entry);
+        return rights_in_file(source, path, entry);
     }
-    vec![Right::new(&RightSource::of_path(path), entry.to_owned(), String::new())]
+    vec![Right::new(source, entry.to_owned(), String::new())]
 }
 
 /// Returns the position of the Base64 data of an SSH key.
 fn key_position(path: &[u8], line: &str, words: &[&str]) -> Option<usize> {
-    if !lists_keys_or_rules(path) && !has_credential(line) {
+    if !lists_ssh_keys(path) && !has_credential(line) {
         return None;
     }
     words.iter().position(|word| word.starts_with("AAAA"))
 }
 
 fn is_credential(path: &[u8], line: &str) -> bool {
-    let lists_other_credentials = lists_access(path) && !lists_keys_or_rules(path);
+    let lists_other_credentials = lists_logins(path) && !lists_ssh_keys(path);
     has_credential(line) || (lists_other_credentials && !line.is_empty())
 }
 
@@ -267,13 +257,23 @@ fn allowed_commands(hosts: &str, mut list: &str) -> Vec<String> {
 }
 
 impl Node {
+    /// Returns the source to which the file at `path` belongs.
+    pub fn right_source(&self, path: &[u8]) -> RightSource {
+        RightSource::of_path(path, self.lists_sudo_rules(path))
+    }
+
+    /// Returns true for a file that is worth reading for its rights.
+    pub fn may_list_rights(&self, path: &[u8]) -> bool {
+        path.starts_with(b"/etc/") || self.lists_access(path)
+    }
+
     /// Returns the rights that `source` gives now. What cannot be read gives none.
     pub fn rights(&self, source: &RightSource) -> Vec<Right> {
         let paths = match source {
             RightSource::Account(name) => return self.rights_of_account(name),
-            RightSource::Sudo => [vec![SUDOERS.into()], self.included_sudo_files()].concat(),
+            RightSource::Sudo => self.sudo_files(),
             RightSource::Sshd => self.sshd_files(),
-            RightSource::File(path) if lists_keys_or_rules(path.as_bytes()) => {
+            RightSource::File(path) if lists_ssh_keys(path.as_bytes()) => {
                 vec![path.clone().into_bytes(), format!("{path}2").into_bytes()]
             }
             RightSource::File(path) => vec![path.clone().into_bytes()],
@@ -283,7 +283,7 @@ impl Node {
         for path in paths {
             if let Ok(Some(bytes)) = self.root().read_file(&path, MAX_FILE_BYTES) {
                 let bytes = Zeroizing::new(bytes);
-                let listed = rights_in_file(&path, &String::from_utf8_lossy(&bytes));
+                let listed = rights_in_file(source, &path, &String::from_utf8_lossy(&bytes));
                 // Otherwise the node would refuse to put a key on that list again.
                 if !listed.is_empty() && !lists_revoked_keys(self, &path) {
                     rights.extend(listed);
@@ -293,23 +293,11 @@ impl Node {
         rights
     }
 
-    /// Returns the paths in `/etc/sudoers.d` that sudo reads. It skips backups, such as `admins.bak`.
-    pub(crate) fn included_sudo_files(&self) -> Vec<Vec<u8>> {
-        match resolve::open_directory(self.root(), b"/etc/sudoers.d") {
-            Ok(PathTarget::Opened { fd, path }) => {
-                let mut names = resolve::entries(fd, "*");
-                names.retain(|name| !name.contains(&b'.') && !name.ends_with(b"~"));
-                names.iter().map(|name| join(&path, name)).collect()
-            }
-            _ => Vec::new(),
-        }
-    }
-
     /// Returns the sources that a change of the account can affect: the account, and its files with keys.
     pub fn sources_of_account(&self, name: &str) -> BTreeSet<RightSource> {
         let Ok(Some(user)) = self.user(name) else { return BTreeSet::new() };
         let key_files = self.key_places().of(name, user.id, &user.home);
-        let key_files = key_files.iter().map(|path| RightSource::of_path(path.as_bytes()));
+        let key_files = key_files.iter().map(|path| self.right_source(path.as_bytes()));
         key_files.chain([RightSource::Account(name.to_owned())]).collect()
     }
 
@@ -353,7 +341,8 @@ impl HostContext {
         let Some(content) = self.load_content(content, MAX_FILE_BYTES as usize) else {
             return Vec::new();
         };
-        let mut rights = rights_in_file(path, &String::from_utf8_lossy(&content.bytes));
+        let source = self.node().right_source(path);
+        let mut rights = rights_in_file(&source, path, &String::from_utf8_lossy(&content.bytes));
         if content.is_secret {
             for right in &mut rights {
                 right.description = format!("a credential in {}", escape_bytes(path));
@@ -424,8 +413,9 @@ mod tests {
             ("/etc/wireguard/wg0.conf", "PublicKey = a", "PublicKey = b", true),
             ("/etc/motd", "bob ALL=(ALL) ALL", "", false),
         ] {
+            let source = RightSource::of_path(path.as_bytes(), path == sudo);
             let [earlier_rights, later_rights] = [earlier, later].map(|text| {
-                let rights = rights_in_file(path.as_bytes(), text);
+                let rights = rights_in_file(&source, path.as_bytes(), text);
                 rights.iter().map(|right| right.identity.to_string()).collect::<BTreeSet<_>>()
             });
 

@@ -134,13 +134,13 @@ impl Node {
 
     /// Returns the real paths of the files with the SSH keys of root, of this run's login, and of each user with a rule of sudo.
     pub(crate) fn key_files_of_administrators(&self) -> BTreeSet<Vec<u8>> {
-        let included = self.included_sudo_files();
+        let sudo_files = self.sudo_files();
         let places = self.key_places();
         let users = self.local_users().unwrap_or_default();
         users
             .iter()
             .filter(|(name, id, _)| {
-                self.is_own_login(*id) || !self.sudo_rules(name, &included).is_empty()
+                self.is_own_login(*id) || !self.sudo_rules(name, &sudo_files).is_empty()
             })
             .flat_map(|(name, id, home)| places.of(name, *id, home))
             .filter_map(|path| self.real_entry(path.as_bytes()))
@@ -206,20 +206,23 @@ impl Node {
             .collect()
     }
 
-    /// Returns the rules of sudo that name the user or one of its groups. `included` are the files in
-    /// `/etc/sudoers.d`.
-    pub fn sudo_rules(&self, name: &str, included: &[Vec<u8>]) -> Vec<AccessLine> {
+    /// Returns the rules of sudo that name the user or one of its groups. `files` are the [files of sudo](Self::sudo_files).
+    pub fn sudo_rules(&self, name: &str, files: &[Vec<u8>]) -> Vec<AccessLine> {
         let Ok(Some(user)) = self.user(name) else { return Vec::new() };
         let is_user = |subject: &str| match subject.strip_prefix('%') {
             Some(group) => user.groups.iter().chain(&user.group_name).any(|own| own == group),
             None => subject == name || subject == "ALL",
         };
-        let files = included.iter().map(Vec::as_slice).chain([b"/etc/sudoers".as_slice()]);
-        let mut rules: Vec<_> = files.flat_map(|path| self.access_lines(path)).collect();
+        let mut rules: Vec<_> = files.iter().flat_map(|path| self.access_lines(path)).collect();
         rules.retain(|rule| {
             rule.text.split_whitespace().take(1).flat_map(|word| word.split(',')).any(is_user)
         });
         rules
+    }
+
+    /// Returns true for a file with SSH keys or rules of sudo.
+    pub(crate) fn lists_keys_or_rules(&self, path: &[u8]) -> bool {
+        lists_ssh_keys(path) || self.lists_sudo_rules(path)
     }
 
     /// Returns true if `name` is a person's account that accepts a password, or an SSH key for which
@@ -236,8 +239,7 @@ impl Node {
     }
 }
 
-/// Returns true for a file with SSH keys or rules of sudo.
-pub(crate) fn lists_keys_or_rules(path: &[u8]) -> bool {
-    path.starts_with(b"/etc/sudoers")
-        || path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys")
+/// Returns true for `authorized_keys` and `authorized_keys2`.
+pub(crate) fn lists_ssh_keys(path: &[u8]) -> bool {
+    path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys")
 }

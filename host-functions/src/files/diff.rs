@@ -16,7 +16,6 @@ use wasmtime::component::Resource;
 
 use super::secret_files::has_private_key;
 use super::{FileContent, FileHandle, MAX_READ_BYTES, requests};
-use crate::accounts::ways_in::lists_keys_or_rules;
 use crate::shared::bindings::runtime::host::assets;
 use crate::shared::bindings::runtime::host::files::{
     Detail as WitDetail, HostObject, Kind as WitKind,
@@ -190,7 +189,8 @@ impl HostContext {
         };
         let upwards =
             std::iter::successors(Some(&real[..]), |path| Some(host_access::split(path)?.0));
-        !lists_keys_or_rules(path) && upwards.filter(|path| *path != b"/").any(is_closed)
+        !self.node().lists_keys_or_rules(path)
+            && upwards.filter(|path| *path != b"/").any(is_closed)
     }
 
     fn reveal_difference(&self, path: &[u8], mut text: String) {

@@ -8,7 +8,7 @@ use host_base::tree::resolve::is_trusted_owner;
 use super::log::{ChangedObject, Log};
 use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
 use crate::accounts::rights::{Right, RightSource, rights_in_file};
-use crate::accounts::ways_in::{key_data, lists_keys_or_rules};
+use crate::accounts::ways_in::{key_data, lists_ssh_keys};
 use crate::shared::context::HostContext;
 use crate::shared::node::Node;
 
@@ -54,7 +54,7 @@ pub(super) fn has_ended_login(context: &HostContext, log: &Log) -> bool {
     let key_files = LazyCell::new(|| context.node().key_files_of_administrators());
     let is_of_administrators = |object: &&ChangedObject| match &object.name {
         ObjectName::Path(TextOrBytes(path)) => {
-            path.starts_with(b"/etc/sudoers")
+            context.node().lists_sudo_rules(path)
                 || path.starts_with(b"/etc/ssh/")
                 || key_files.contains(path)
         }
@@ -69,10 +69,10 @@ pub(super) fn has_ended_login(context: &HostContext, log: &Log) -> bool {
 }
 
 /// Returns true if somebody may need the object to log in.
-pub(super) fn serves_login(object: &ObjectName) -> bool {
+pub(super) fn serves_login(node: &Node, object: &ObjectName) -> bool {
     match object {
         ObjectName::Path(TextOrBytes(path)) => {
-            lists_keys_or_rules(path) || path.starts_with(b"/etc/ssh/")
+            node.lists_keys_or_rules(path) || path.starts_with(b"/etc/ssh/")
         }
         // A package may have sudo, or the shell of a new account.
         name => matches!(
@@ -101,20 +101,21 @@ pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObjec
             .unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
     };
+    let node = context.node();
     match (name, before) {
         (ObjectName::Path(TextOrBytes(path)), ObjectState::Absent) => {
-            path.starts_with(b"/etc/") && revokes_by_gain(context.node(), path, "", &present(path))
+            path.starts_with(b"/etc/") && revokes_by_gain(node, path, "", &present(path))
         }
         (_, ObjectState::Absent) => false,
         (ObjectName::User(_) | ObjectName::Memberships(_), _) => context
             .state_of(name, before.extent(), ContentCopy::Nothing)
             .map_or(true, |present| is_wider_account(before, &present)),
         (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(earlier)) => match &earlier.kind {
-            PathKind::Symlink(_) => lists_access(path),
+            PathKind::Symlink(_) => node.lists_access(path),
             // Its owner can put any line into a file, and could so keep a failed run in place.
-            _ if !lists_access(path)
+            _ if !node.lists_access(path)
                 && !path.starts_with(b"/etc/")
-                && !is_trusted_owner(context.node().root(), earlier.owner) =>
+                && !is_trusted_owner(node.root(), earlier.owner) =>
             {
                 false
             }
@@ -123,13 +124,13 @@ pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObjec
             {
                 let Some(earlier) = log.old_content(earlier, MAX_FILE_BYTES) else {
                     // Without a copy, nobody can tell what the file has lost.
-                    return lists_access(path) || earlier.copy_in(&log.directory).is_none();
+                    return node.lists_access(path) || earlier.copy_in(&log.directory).is_none();
                 };
                 let earlier = String::from_utf8_lossy(&earlier);
                 let present = present(path);
-                (has_lost_line(path, &earlier, &present)
-                    && !lists_revoked_keys(context.node(), path))
-                    || revokes_by_gain(context.node(), path, &earlier, &present)
+                (has_lost_line(&node.right_source(path), path, &earlier, &present)
+                    && !lists_revoked_keys(node, path))
+                    || revokes_by_gain(node, path, &earlier, &present)
             }
             _ => false,
         },
@@ -153,10 +154,11 @@ pub(super) fn returning_rights(
             if earlier.secret.is_none() =>
         {
             let content = log.old_content(earlier, MAX_FILE_BYTES).unwrap_or_default();
-            let now = context.node().rights(&RightSource::of_path(path));
+            let source = context.node().right_source(path);
+            let now = context.node().rights(&source);
             let now: BTreeSet<&str> = now.iter().map(|right| right.identity.as_str()).collect();
 
-            let mut rights = rights_in_file(path, &String::from_utf8_lossy(&content));
+            let mut rights = rights_in_file(&source, path, &String::from_utf8_lossy(&content));
             rights.retain(|right| !now.contains(right.identity.as_str()));
             rights
         }
@@ -187,7 +189,7 @@ impl Log {
             if let (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(earlier)) =
                 (&object.name, &object.before)
                 && (key_files.contains(path)
-                    || (lists_access(path) && !self.foreign.contains_key(&object.resource)))
+                    || (node.lists_access(path) && !self.foreign.contains_key(&object.resource)))
                 && let Some(earlier) = self.old_content(earlier, MAX_FILE_BYTES)
             {
                 // A key that has left `authorized_keys2` may still be declared for the file beside it.
@@ -212,12 +214,20 @@ impl Node {
     /// Returns true if a line of the file lets somebody in, such as an SSH key or a peer of WireGuard.
     pub fn lists_credentials(&self, path: &[u8]) -> bool {
         let content = self.root().read_file(path, MAX_FILE_BYTES).ok().flatten();
-        content.is_some_and(|content| has_lost_line(path, &String::from_utf8_lossy(&content), ""))
+        content.is_some_and(|content| {
+            has_lost_line(&self.right_source(path), path, &String::from_utf8_lossy(&content), "")
+        })
+    }
+
+    /// Returns true for a file in which each line gives access.
+    pub(crate) fn lists_access(&self, path: &[u8]) -> bool {
+        lists_logins(path) || self.lists_sudo_rules(path)
     }
 }
 
-pub(crate) fn lists_access(path: &[u8]) -> bool {
-    lists_keys_or_rules(path) || path.ends_with(b"htpasswd") || is_of_ssh_with(path, "principals")
+/// Returns true for a file in which each line is an SSH key, a principal or a password.
+pub(crate) fn lists_logins(path: &[u8]) -> bool {
+    lists_ssh_keys(path) || path.ends_with(b"htpasswd") || is_of_ssh_with(path, "principals")
 }
 
 pub(crate) fn lists_revoked_keys(node: &Node, path: &[u8]) -> bool {
@@ -268,20 +278,21 @@ fn narrows_logins(earlier: &str, present: &str) -> bool {
         })
 }
 
-fn has_lost_line(path: &[u8], earlier: &str, present: &str) -> bool {
+fn has_lost_line(source: &RightSource, path: &[u8], earlier: &str, present: &str) -> bool {
+    let is_of_sudo = *source == RightSource::Sudo;
     let normal = |line: &str| {
         line.split_whitespace().take_while(|word| *word != "#").collect::<Vec<_>>().join(" ")
     };
     let present: BTreeSet<_> = present.lines().map(normal).collect();
     // A rule of sudo may have got further commands.
     let is_kept = |line: String| {
-        if !path.starts_with(b"/etc/sudoers") {
+        if !is_of_sudo {
             return present.contains(&line);
         }
         let mut rests = present.range(line.clone()..).map_while(|other| other.strip_prefix(&line));
         rests.any(|rest| rest.is_empty() || (rest.starts_with(',') && !rest.contains('!')))
     };
-    let gives_access = |line: &str| lists_access(path) || has_credential(line);
+    let gives_access = |line: &str| is_of_sudo || lists_logins(path) || has_credential(line);
     !path.ends_with(b"known_hosts")
         && earlier
             .lines()
@@ -376,8 +387,9 @@ mod tests {
             ("/etc/caddy/Caddyfile", "reverse_proxy a:{port}/long/path", "", false),
             ("/etc/motd", "bob ALL=(ALL) ALL", "", false),
         ] {
+            let source = RightSource::of_path(path.as_bytes(), path.starts_with("/etc/sudoers"));
             assert_eq!(
-                has_lost_line(path.as_bytes(), earlier, present),
+                has_lost_line(&source, path.as_bytes(), earlier, present),
                 is_revoked,
                 "{path}: {present}"
             );

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::log::{ChangedObject, Log};
 use super::state::{Extent, ObjectName, ObjectState, PathKind, TextOrBytes};
-use crate::accounts::ways_in::{NON_SYSTEM_IDS, lists_keys_or_rules};
+use crate::accounts::ways_in::{NON_SYSTEM_IDS, lists_ssh_keys};
 use crate::shared::context::HostContext;
 
 /// A larger file of sudo is restored without a look at its rules.
@@ -91,7 +91,7 @@ impl LostLogin {
         match &object.name {
             ObjectName::User(name) => self.is_other_account(name) && was_of_person(&object.before),
             ObjectName::Memberships(name) => self.is_other_account(name),
-            ObjectName::Path(TextOrBytes(path)) if path.starts_with(b"/etc/sudoers") => {
+            ObjectName::Path(TextOrBytes(path)) if context.node().lists_sudo_rules(path) => {
                 edited_rules(context, log, path, object)
                     .is_some_and(|(earlier, present)| self.is_edit_for_others(&earlier, &present))
             }
@@ -109,7 +109,7 @@ impl LostLogin {
 
     fn is_key_file_of_others(&self, path: &[u8]) -> bool {
         // The run may have deleted the account of that home.
-        let is_in_home = lists_keys_or_rules(path)
+        let is_in_home = lists_ssh_keys(path)
             && host_access::split(path).is_some_and(|(parent, _)| parent.ends_with(b"/.ssh"));
         (is_in_home || self.key_files_of_all_accounts.contains(path))
             && self.key_files.as_ref().is_some_and(|own| !own.contains(path))

@@ -16,6 +16,7 @@ use super::policy::{self, UndoPolicy};
 use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
 use super::time::{STEP_TIMEOUT, UsedTime};
 use super::validators;
+use crate::accounts::ways_in::lists_ssh_keys;
 use crate::shared::context::HostContext;
 use crate::shared::node::Node;
 
@@ -419,7 +420,8 @@ fn kept_resources(
     let mut kept = BTreeMap::new();
     // The old administrator stays out. Without the new one, nobody could log in.
     if cause == UndoCause::Failure && access::has_ended_login(context, log) {
-        let with_objects = log.objects.iter().filter(|object| access::serves_login(&object.name));
+        let with_objects =
+            log.objects.iter().filter(|object| access::serves_login(context.node(), &object.name));
         let resources = with_objects.map(|object| &object.resource).chain(&log.logins);
         kept.extend(resources.map(|resource| {
             (resource.clone(), "the run has revoked access, and a login may need this instead")
@@ -586,7 +588,7 @@ impl Planner<'_> {
             _ => StepEffect::Update,
         };
         let diff = self.diff(name, &earlier, &present);
-        let warning = warning(name, &earlier, &present);
+        let warning = warning(self.context.node(), name, &earlier, &present);
         let returned_access =
             is_revoked.then(|| access::returning_rights(self.context, self.log, object, &present));
         let is_unnamed = returned_access.as_ref().is_some_and(Vec::is_empty);
@@ -692,7 +694,7 @@ impl Planner<'_> {
         let is_public = |state: &ObjectState| {
             matches!(state, ObjectState::Path(path) if path.mode & 0o004 != 0) && !has_secret(state)
         };
-        let lists_keys = warning(name, earlier, present).is_some()
+        let lists_keys = warning(self.context.node(), name, earlier, present).is_some()
             && !has_secret(earlier)
             && !has_secret(present);
         if !(lists_keys || (is_public(earlier) && is_public(present))) {
@@ -722,6 +724,7 @@ fn has_secret(state: &ObjectState) -> bool {
 }
 
 fn warning(
+    node: &Node,
     name: &ObjectName,
     earlier: &ObjectState,
     present: &ObjectState,
@@ -735,13 +738,11 @@ fn warning(
                 .then_some("its earlier password, lock and expiry date return")
         }
         _ if has_secret(earlier) => Some("an earlier secret returns"),
-        (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(_), _)
-            if path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys") =>
-        {
+        (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(_), _) if lists_ssh_keys(path) => {
             Some("exactly its earlier keys log in again")
         }
         (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(state), _)
-            if path.starts_with(b"/etc/sudoers") && state.kind != PathKind::Directory =>
+            if node.lists_sudo_rules(path) && state.kind != PathKind::Directory =>
         {
             Some("the earlier rules of sudo are valid again")
         }

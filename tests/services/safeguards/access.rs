@@ -71,21 +71,24 @@ fn no_kind_of_revoked_access_returns_without_the_option() {
     let key = |state: &str| {
         resource("ssh_key", "bob", &format!("user = \"bob\"; keys = [\"{OTHER_KEY}\"]; {state}"))
     };
-    let rule = |state: &str| {
-        let line = r#"path = "/etc/sudoers.d/a"; line = "bob ALL=(ALL) ALL""#;
+    let rule = |path: &str, state: &str| {
+        let line = format!(r#"path = "{path}"; line = "bob ALL=(ALL) ALL""#);
         resource("line", "bob", &format!("{line}; {state}"))
     };
     let ops =
         |members: &str| resource("group", "ops", &format!("name = \"ops\"; members = {members}"));
-    node.machine.shell("install -m 440 /dev/null /etc/sudoers.d/a");
+    node.machine
+        .shell("install -m 440 /dev/null /etc/sudoers.d/a; install -Dm 440 /dev/null /opt/sudo/a");
+    node.machine.shell("echo '@includedir /opt/sudo' >> /etc/sudoers");
     let access = || {
-        node.machine.shell("grep -h bob /etc/passwd /etc/shadow /etc/group; cat /etc/sudoers.d/a /home/bob/.ssh/* || true")
+        node.machine.shell("grep -h bob /etc/passwd /etc/shadow /etc/group; cat /etc/sudoers.d/a /opt/sudo/a /home/bob/.ssh/* || true")
     };
 
     let absent = r#"ensure = "absent""#;
     for (index, (giving, revoking, name)) in [
         (key(""), key(absent), "the SSH key `new`"),
-        (rule(""), rule(absent), "a sudo rule of `bob`"),
+        (rule("/etc/sudoers.d/a", ""), rule("/etc/sudoers.d/a", absent), "a sudo rule of `bob`"),
+        (rule("/opt/sudo/a", ""), rule("/opt/sudo/a", absent), "a sudo rule of `bob`"),
         (bob(r#"groups = ["ops"]"#), bob("groups = []"), "the group `ops` of `bob`"),
         (ops(r#"["bob"]"#), ops("[]"), "the group `ops` of `bob`"),
         (password("old"), password("new"), "an earlier password of `bob`"),
@@ -114,6 +117,32 @@ fn no_kind_of_revoked_access_returns_without_the_option() {
         assert_contains(&refusal, "pass `--allow-older`");
         assert_eq!(access(), revoked);
         assert_eq!(node.machine.read("/srv/marker"), index.to_string());
+        node.machine.shell("runtime disown site");
+    }
+}
+
+#[test]
+fn failure_gives_no_rule_back_wherever_sudo_reads_it() {
+    let node = ServiceTestMachine::without_init_with("openssh-server sudo");
+    node.machine.shell(
+        "useradd bob; mkdir -p /opt/sudo /srv/rules; ln -s /srv/rules/linked /etc/sudoers.d/linked
+        echo '@includedir /opt/sudo' >> /etc/sudoers; echo '#include ../../srv/rules/nested' > /opt/sudo/more
+        touch /srv/rules/nested",
+    );
+    let may_use_sudo =
+        || node.machine.shell("runuser -u bob -- sudo -n echo yes || true") == "yes\n";
+    let failure =
+        resource("exec", "failure", r#"command = ["/bin/false"]; always = true; meta { require = [file.rule] }"#);
+
+    for path in ["/opt/sudo/bob", "/srv/rules/nested", "/srv/rules/linked"] {
+        node.machine.write(path, "bob ALL=(ALL) NOPASSWD: ALL\n");
+        assert!(may_use_sudo(), "{path}");
+        let revoking = resource("file", "rule", &format!("path = \"{path}\"; content = \"\""));
+        node.machine.write("/root/site/site.hcl", revoking + &failure);
+
+        let report = node.run(&["apply", "/root/site/site.hcl", "--undo-on-failure"]).exits_with(1);
+
+        assert!(!may_use_sudo(), "{path}: {report:?}");
         node.machine.shell("runtime disown site");
     }
 }

@@ -12,7 +12,7 @@ use std::time::Instant;
 use host_access::{Domain, PATH};
 use host_base::assets::AssetSource;
 use host_base::native::PlannedKind;
-use host_functions::accounts::rights::{Right, RightSource, declared_rights, may_list_rights};
+use host_functions::accounts::rights::{Right, RightSource, declared_rights};
 use host_functions::{HostContext, Node};
 use runtime_engine::{Attempt, CheckResult, GuestChange, LifecycleContext, RequiredChanges};
 use runtime_model::author::{Commit, RunAuthor};
@@ -242,7 +242,7 @@ impl Revocations {
             // A resource that reads the outputs of others is judged at its turn, and so is one whose check fails now.
             if let NodeResource::Resolved(resource) = resource
                 && !left_out.contains_key(resource.id())
-                && sources.iter().any(|source| may_write(resource, source))
+                && sources.iter().any(|source| may_write(&context.node, resource, source))
             {
                 let host = resource.host(&context.node, &assets, Instant::now());
                 let planned = context.runtime.handle().block_on(check_rights(resource, host));
@@ -261,7 +261,7 @@ impl Revocations {
         host: &HostContext,
         node: &Node,
     ) -> Option<NodeError> {
-        if !self.binding.values().any(|record| may_write(resource, &record.source)) {
+        if !self.binding.values().any(|record| may_write(node, resource, &record.source)) {
             return None;
         }
         self.refusal(&planned_rights(resource, needed, host), node)
@@ -319,10 +319,9 @@ impl Revocations {
         let gives_access = declared.is_some() || resource.access().is_some();
 
         let paths: BTreeSet<&[u8]> =
-            written_files.filter(|path| gives_access || may_list_rights(path)).collect();
-        let mut sources: BTreeSet<_> =
-            paths.iter().map(|path| RightSource::of_path(path)).collect();
-        if may_write(resource, &RightSource::Sudo) {
+            written_files.filter(|path| gives_access || node.may_list_rights(path)).collect();
+        let mut sources: BTreeSet<_> = paths.iter().map(|path| node.right_source(path)).collect();
+        if may_write(node, resource, &RightSource::Sudo) {
             sources.insert(RightSource::Sudo);
         }
 
@@ -337,7 +336,11 @@ impl Revocations {
         // The owner of a file may have deleted a declared key first, or have hidden it behind many others.
         let mut rights = Vec::new();
         for entry in declared.iter().flat_map(|access| &access.entries) {
-            rights.extend(paths.iter().flat_map(|path| declared_rights(path, entry)));
+            rights.extend(
+                paths
+                    .iter()
+                    .flat_map(|path| declared_rights(&node.right_source(path), path, entry)),
+            );
         }
 
         for source in &sources {
@@ -447,12 +450,12 @@ fn affected_accounts(resource: &ResolvedResource) -> Vec<String> {
     }
 }
 
-fn may_write(resource: &ResolvedResource, source: &RightSource) -> bool {
+fn may_write(node: &Node, resource: &ResolvedResource, source: &RightSource) -> bool {
     match source {
         RightSource::Account(name) => affected_accounts(resource).contains(name),
         _ => resource
             .claims()
-            .any(|claim| claim.domain == PATH && source.is_claimed_by(&claim.key.0)),
+            .any(|claim| claim.domain == PATH && source.is_claimed_by(node, &claim.key.0)),
     }
 }
 

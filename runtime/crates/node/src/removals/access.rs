@@ -7,7 +7,6 @@ use std::sync::Arc;
 use host_access::{Domain, PATH};
 use host_functions::Node;
 use host_functions::accounts::ways_in::AccessLine;
-use host_functions::retire::Retirement;
 use runtime_model::catalog::{Access, AccessKind, CatalogState, Claim, Resource};
 use runtime_model::description::ABSENT;
 use runtime_model::ids::ResourceId;
@@ -88,8 +87,7 @@ pub(super) fn keep_way_in(
         }
     }
 
-    let included = Retirement::new(node, &login, &[]).entries(b"/etc/sudoers.d");
-    let rules = if id == 0 { Vec::new() } else { node.sudo_rules(&login, &included) };
+    let rules = if id == 0 { Vec::new() } else { node.sudo_rules(&login, &node.sudo_files()) };
 
     for (kind, way, lines) in
         [(AccessKind::Login, "SSH key", keys), (AccessKind::Privilege, "rule of sudo", rules)]
