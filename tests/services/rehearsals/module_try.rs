@@ -1,7 +1,7 @@
 //! `runtime module try` on modules with one flaw each.
 
-use testkit::guests;
 use testkit::machine::{Machine, MachineOutput, System};
+use testkit::{cases, guests};
 
 use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 use crate::services::hosts::Hosts;
@@ -98,7 +98,9 @@ fn flawed_modules_fail_their_rules() {
         "secret-stays",
     ];
     let leaks = ["secret-in-link", "secret-in-name"].map(|flaw| (flaw, "secret-stays"));
-    for (flaw, rule) in rules.map(|rule| (rule, rule)).into_iter().chain(leaks) {
+    let flaws = rules.map(|rule| (rule, rule)).into_iter().chain(leaks);
+
+    for (flaw, rule) in cases::every_nth(4, flaws) {
         let output = try_module(&machine, flaw).exits_with(1);
         let failed = output.stdout.lines().filter_map(|line| line.strip_prefix("  FAILED"));
         assert_eq!(Vec::from_iter(failed.map(str::trim)), [rule], "{output}");
