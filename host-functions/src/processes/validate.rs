@@ -174,6 +174,7 @@ impl HostContext {
         if !self.permissions().grant.builtin {
             self.empty_foreign_secrets(&mut planned);
         }
+
         let is_secret =
             |object: &&PlannedObject| object.content().is_some_and(|content| content.is_secret);
         let mut view = self.private_copy(command)?;
@@ -182,14 +183,17 @@ impl HostContext {
         view.watched = self.node().secret_files().existing(self.node().root());
         view.watched.extend(planned.iter().filter(is_secret).map(|object| object.path.clone()));
         view.objects = planned;
+
         let has_sandbox = !host_base::container::lacks_namespaces();
         let may_read_unseen = !has_sandbox && view.known_secret_files.is_some();
         let report = self.query_program(command, view.clone())?;
         self.refuse_moved_secret(&report, command)?;
+
         // The watch slows a program down, and a validator that passes has passed.
         let has_failed = has_sandbox && matches!(report.ended, ProcessStatus::Exited(1..));
         let sandbox_cause =
             if has_failed { self.sandbox_cause(command, view, &report) } else { None };
+
         let output = Zeroizing::new([&*report.stdout, &*report.stderr].concat());
         let has_read_secret = may_read_unseen
             || report.touched_watched
@@ -203,6 +207,7 @@ impl HostContext {
             || self.permissions().conceals_content()
             || has_read_secret
             || has_key;
+
         if is_withheld && report.ended != ProcessStatus::Exited(0) {
             self.reveal(command, &report);
         }
