@@ -387,6 +387,30 @@ fn key_of_another_team_takes_no_manifest_away() {
 }
 
 #[test]
+fn withheld_release_replaces_no_newer_one_of_another_key() {
+    let agent = Agent::new();
+    let narrow = agent.read("policy.hcl");
+    let wide = format!(
+        "signer \"all\" {{\n key = \"{}\"\n may = [\"assign\"]\n owners = [\"*\"]\n}}",
+        agent.key("thief")
+    );
+    agent.write("policy.hcl", narrow + &wide);
+
+    // The key `ops` may not assign `base`, so it could not have signed this release.
+    agent.write("base.hcl", "manifest { name = \"base\" }");
+    let _ = agent.typed("compile base.hcl -o base.tar").success();
+    agent.push_with(&motd("old"), "base.tar ./stable --key thief.key");
+    fs::rename(agent.path("stable"), agent.path("withheld")).unwrap();
+
+    agent.push(&motd("new"));
+    agent.assert_keeps("new", 0, "");
+
+    fs::remove_dir_all(agent.path("stable")).unwrap();
+    fs::rename(agent.path("withheld"), agent.path("stable")).unwrap();
+    agent.assert_keeps("new", 4, "is older than release");
+}
+
+#[test]
 fn labels_select_and_report_mode_changes_nothing() {
     let agent = Agent::new();
     for group in ["web", "db"] {

@@ -131,8 +131,11 @@ fn failure_gives_no_rule_back_wherever_sudo_reads_it() {
     );
     let may_use_sudo =
         || node.machine.shell("runuser -u bob -- sudo -n echo yes || true") == "yes\n";
-    let failure =
-        resource("exec", "failure", r#"command = ["/bin/false"]; always = true; meta { require = [file.rule] }"#);
+    let failure = resource(
+        "exec",
+        "failure",
+        r#"command = ["/bin/false"]; always = true; meta { require = [file.rule] }"#,
+    );
 
     for path in ["/opt/sudo/bob", "/srv/rules/nested", "/srv/rules/linked"] {
         node.machine.write(path, "bob ALL=(ALL) NOPASSWD: ALL\n");
