@@ -63,6 +63,26 @@ fn role_from_git_names_no_repository_of_its_user() {
 
 #[test]
 #[ignore = "needs git"]
+fn pin_of_a_role_is_no_name_that_the_server_resolves() {
+    let node = with_repository();
+    assert!(run(&node, &["fetch", "site.hcl"]).starts_with("exit 0"));
+    let lock = node.read("runtime.lock");
+    let pinned = lock.split('"').find(|text| text.len() == 40).unwrap();
+    let long_id = "a".repeat(64);
+    git(&node, &["branch", &long_id]);
+
+    for (commit, reason) in [("HEAD", "has no whole id"), (&long_id, "has no commit")] {
+        std::fs::remove_dir_all(node.path(".runtime")).unwrap();
+        node.write("runtime.lock", lock.replace(pinned, commit));
+
+        let fetched = run(&node, &["fetch", "site.hcl"]);
+
+        assert!(fetched.contains(reason), "{fetched}");
+    }
+}
+
+#[test]
+#[ignore = "needs git"]
 fn fetch_follows_no_link_and_lists_no_bomb() {
     let node = with_repository();
     node.write("victim", "kept");

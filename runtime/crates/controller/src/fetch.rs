@@ -17,6 +17,7 @@ use runtime_model::digest::AssetDigest;
 use crate::encrypted::spawn_error_message;
 use crate::error::ControllerError;
 use crate::error::fetch_error;
+use crate::git::is_commit_id;
 use crate::manifest::{
     COPIES_DIRECTORY, LOCK_FILE, Lock, Locked, ManifestDirectory, Repository, digest, repositories,
 };
@@ -189,6 +190,11 @@ fn copy_repository(
         (None, Some(name)) => name,
         (None, None) => "HEAD",
     };
+    // An expression such as `HEAD^{/text}` would let a manifest search a repository that its author cannot read.
+    if locked.is_some() && !is_commit_id(name) {
+        return Err(format!("`{LOCK_FILE}` has no whole id of a commit for it; restore that file"));
+    }
+
     let git_dir = format!("--git-dir={}", clone.display());
     let commit = || {
         git(&[
@@ -206,6 +212,11 @@ fn copy_repository(
     let commit =
         commit.map_err(|_| format!("the repository has no branch, tag or commit `{name}`"))?;
     let commit = String::from_utf8_lossy(&commit).trim().to_owned();
+    // In a repository with another hash function, an id is only the name of a branch.
+    if is_commit_id(name) && !commit.eq_ignore_ascii_case(name) {
+        return Err(format!("the repository has no commit `{name}`"));
+    }
+
     let left_out = export_commit(&clone, &commit, &new)?;
     let files = ManifestDirectory::open(staging.path()).map_err(io)?;
     let digest = digest("files", &files).map_err(|error| error.describe())?;

@@ -179,14 +179,29 @@ pub fn digest(directory: &str, files: &dyn Files) -> Result<String, FileError> {
                 count => hasher.update(&buffer[..count]),
             }
         }
-        list.update(format!("{}  {path}\n", hex::encode(hasher.finalize())));
+        list.update(checksum_line(&hex::encode(hasher.finalize()), &path));
     }
     Ok(format!("sha256:{}", hex::encode(list.finalize())))
+}
+
+/// Like `sha256sum`, escapes a name with a line break. Such a name could otherwise stand for the lines of other files.
+fn checksum_line(checksum: &str, path: &str) -> String {
+    if path.contains('\n') {
+        format!("\\{checksum}  {}\n", path.replace('\\', "\\\\").replace('\n', "\\n"))
+    } else {
+        format!("{checksum}  {path}\n")
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn name_of_a_file_adds_no_line_to_the_digest() {
+        assert_eq!(checksum_line("1", "a.hcl"), "1  a.hcl\n");
+        assert_eq!(checksum_line("1", "a.hcl\n2  b\\c"), "\\1  a.hcl\\n2  b\\\\c\n");
+    }
 
     #[test]
     fn sources_are_parsed() {
