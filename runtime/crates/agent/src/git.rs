@@ -113,16 +113,20 @@ impl GitSource {
         self.output(command, timeout)
     }
 
-    /// Returns the id of the object that the reference names on the server.
+    /// Returns the id of the object that the reference names on the server. Fails if the server does not answer.
     pub(crate) fn resolve(&self, agent: &AgentRun<'_>) -> Result<String, CommandError> {
         let output =
             self.git(agent, &["ls-remote", "--", &self.url, &self.reference], LISTING_TIMEOUT)?;
+        // The server has no say in what a commit id means.
+        if is_commit_id(&self.reference) {
+            return Ok(self.reference.clone());
+        }
+
         let found = output
             .lines()
             .filter_map(|line| line.split_once('\t'))
             .find(|(_, name)| *name == self.reference);
-        let id =
-            Some(found.map_or(self.reference.as_str(), |(id, _)| id)).filter(|id| is_commit_id(id));
+        let id = found.map(|(id, _)| id).filter(|id| is_commit_id(id));
         id.map(str::to_owned).ok_or_else(|| {
             self.failed(&format!(
                 "it has no `{}`; for a tag, write `#refs/tags/NAME:`",
