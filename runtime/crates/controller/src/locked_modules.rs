@@ -179,7 +179,13 @@ fn fetch_module(
     request: &CompileRequest,
     options: &ModuleFetchOptions<'_>,
 ) -> Result<(FetchedModule, Vec<u8>), ControllerError> {
-    let registry = Registry::new(Address::Registry(reference.clone()), options.client);
+    // The agent runs a manifest that root has not read, and a login must not cross the network in the clear for it.
+    let mut client = options.client.clone();
+    if options.pins == Pins::Keep && reference.is_plain {
+        client.docker_config = None;
+    }
+
+    let registry = Registry::new(Address::Registry(reference.clone()), &client);
     let source = reference.to_string();
     let result = |locked, is_new| FetchedModule {
         name: name.clone(),
