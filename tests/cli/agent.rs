@@ -408,6 +408,11 @@ fn withheld_release_replaces_no_newer_one_of_another_key() {
     fs::remove_dir_all(agent.path("stable")).unwrap();
     fs::rename(agent.path("withheld"), agent.path("stable")).unwrap();
     agent.assert_keeps("new", 4, "is older than release");
+
+    // The newer release still counts once its key is removed. Without that key, the agent repairs nothing.
+    agent.write("policy.hcl", format!("{ALLOW_BUILTINS}\n{wide}"));
+    assert!(agent.run_agent().exits_with(4).stderr.contains("is older than release"));
+    assert_eq!(agent.read("root/etc/motd"), "new");
 }
 
 #[test]

@@ -203,7 +203,10 @@ impl AgentRun<'_> {
             .for_each(|taken| taken.answered_gate = taken.answered_gate.max(opened));
         let position =
             AssignmentPosition { release: assignment.release(), signed_at: assignment.signed_at };
-        self.state.positions.entry(channel.to_owned()).or_default().insert(signer, position);
+        let positions = self.state.positions.entry(channel.to_owned()).or_default();
+        // A time in the future that has not counted now must not begin to count when it arrives.
+        positions.retain(|_, earlier| earlier.release.pushed_at <= assignment.pushed_at);
+        positions.insert(signer, position);
         self.state.accepted = Some((digest, assignment));
         Ok(wanted)
     }
@@ -237,21 +240,19 @@ impl AgentRun<'_> {
         owners.iter().try_for_each(|owner| self.policy.assigning_signer(key, Some(owner)).map(drop))
     }
 
-    /// Refuses an assignment that does not follow all earlier ones. Only keys count that may assign these
-    /// `owners` now, so that neither a thief nor another team can shut out the right key. For the same reason, a key
-    /// that may assign only some of them does not count with a time in the future.
+    /// Refuses an assignment that does not follow all earlier ones. A time in the future counts only for a key that may
+    /// assign these `owners` now, so that neither a thief nor another team can shut out the right key.
     fn check_order(
         &self,
         assignment: &Assignment,
         owners: &[&OwnerName],
     ) -> Result<(), DistributionError> {
         let positions = self.state.positions.get(&assignment.channel).into_iter().flatten();
-        let shares_owner = |key| owners.iter().any(|owner| self.check_key(key, &[owner]).is_ok());
         let now = runtime_distribution::unix_time();
         let mut positions = positions
             .filter(|(key, position)| {
                 let is_past = position.release.pushed_at / 1_000 <= now;
-                self.check_key(key, owners).is_ok() || (is_past && shares_owner(key))
+                is_past || self.check_key(key, owners).is_ok()
             })
             .map(|(_, assignment)| assignment);
         // A later signature does not help an earlier push: a registry may have had it renewed.
