@@ -3,12 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use host_access::AssetName;
 use host_access::text::{escape, escape_bytes, truncate};
+use host_access::{AssetName, split};
+use host_base::tree::resolve::{self, PathTarget};
 use host_drivers::accounts::{Password, files};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
+use crate::accounts::sudo::Include;
 use crate::accounts::ways_in::lists_ssh_keys;
 use crate::files::FileContent;
 use crate::shared::context::HostContext;
@@ -131,6 +133,10 @@ pub(crate) fn rights_in_file(source: &RightSource, path: &[u8], text: &str) -> V
         };
 
         if *source == RightSource::Sudo {
+            // An include gives whatever its files contain, also at a time when sudo does not read them.
+            if let Some(include) = Include::parse(line) {
+                add(format!("{include:?}"), format!("an include of sudo rules in {place}"));
+            }
             for (subject, command) in sudo_commands(line) {
                 let description = format!("a sudo rule of {}", quoted(&subject));
                 add(format!("{subject} {command}"), description);
@@ -281,6 +287,9 @@ impl Node {
 
         let mut rights = Vec::new();
         for path in paths {
+            let target = self.link_target(&path);
+            rights.extend(target.and_then(|target| self.right_of_link(&path, &target)));
+
             if let Ok(Some(bytes)) = self.root().read_file(&path, MAX_FILE_BYTES) {
                 let bytes = Zeroizing::new(bytes);
                 let listed = rights_in_file(source, &path, &String::from_utf8_lossy(&bytes));
@@ -291,6 +300,26 @@ impl Node {
             }
         }
         rights
+    }
+
+    /// Returns the right that a symbolic link gives in the place of a file with keys or rules: whatever its target contains.
+    pub fn right_of_link(&self, path: &[u8], target: &[u8]) -> Option<Right> {
+        if !self.lists_access(path) {
+            return None;
+        }
+        let identity =
+            format!("link {} {}", escape_bytes(&self.real_entry(path)?), escape_bytes(target));
+        let description = format!("the keys or rules behind the link {}", escape_bytes(path));
+        Some(Right::new(&self.right_source(path), identity, description))
+    }
+
+    fn link_target(&self, path: &[u8]) -> Option<Vec<u8>> {
+        let (directory, name) = split(path)?;
+        let PathTarget::Opened { fd, .. } = resolve::open_directory(self.root(), directory).ok()?
+        else {
+            return None;
+        };
+        Some(rustix::fs::readlinkat(fd, name, Vec::new()).ok()?.into_bytes())
     }
 
     /// Returns the sources that a change of the account can affect: the account, and its files with keys.
@@ -407,6 +436,8 @@ mod tests {
             (sudo, "User_Alias OPS = ada, bob", "User_Alias OPS = ada", true),
             (sudo, "#1501 ALL=(ALL) ALL", "", true),
             (sudo, "Defaults umask=077", "", false),
+            (sudo, "@include /opt/rules", "", true),
+            (sudo, "#includedir /opt/rules", "@includedir \"/opt/rules\"", false),
             ("/etc/ssh/sshd_config", "AllowUsers ada bob", "allowusers ada", true),
             ("/etc/ssh/sshd_config", "Port 22", "Port 23", false),
             ("/etc/nginx/htpasswd", "bob:{SHA}a", "bob:{SHA}b", true),

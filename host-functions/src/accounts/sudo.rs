@@ -14,39 +14,62 @@ const SUDOERS: &[u8] = b"/etc/sudoers";
 /// Ends the search in a configuration that includes far too much.
 const MAX_FILES: usize = 10_000;
 
+/// A line with `@include` or `@includedir`, with its path.
 #[derive(Debug, PartialEq, Eq)]
-enum Include {
-    File(Vec<u8>),
-    Directory(Vec<u8>),
+pub(super) enum Include<Path = Vec<u8>> {
+    File(Path),
+    Directory(Path),
 }
 
-impl Include {
-    /// Parses a line of the file at `path`. sudo replaces `%h` with the short name of the host.
-    fn parse(path: &[u8], line: &str, hostname: &str) -> Option<Self> {
+impl Include<String> {
+    /// Parses a line whose continuation lines are joined.
+    pub(super) fn parse(line: &str) -> Option<Self> {
         let directive = line.trim_start().strip_prefix(['@', '#'])?;
-        let (keyword, target) = directive.split_once([' ', '\t'])?;
+        let (keyword, rest) = directive.split_once(char::is_whitespace)?;
         let kind = match keyword {
             "include" => Self::File,
             "includedir" => Self::Directory,
             _ => return None,
         };
 
-        let target = target.trim();
-        let target = match target.strip_prefix('"') {
-            Some(quoted) => quoted.split('"').next()?.to_owned(),
-            None => target.split(" #").next()?.trim_end().replace("\\ ", " "),
-        };
-        let target = target.replace("%h", hostname.split('.').next()?);
+        let rest = rest.trim_start();
+        let is_quoted = rest.starts_with('"');
+        let mut characters = rest.chars().skip(usize::from(is_quoted));
+        let mut path = String::new();
+        while let Some(character) = characters.next() {
+            match character {
+                '\\' => path.extend(characters.next()),
+                '"' if is_quoted => break,
+                _ if character.is_whitespace() && !is_quoted => break,
+                _ => path.push(character),
+            }
+        }
+        Some(kind(path))
+    }
 
-        let mut absolute = if target.starts_with('/') { b"/" } else { split(path)?.0 }.to_vec();
-        for name in target.split('/') {
-            absolute = match name {
-                "" | "." => absolute,
-                ".." => split(&absolute).map_or(&b"/"[..], |(parent, _)| parent).to_vec(),
-                name => join(&absolute, name.as_bytes()),
+    /// Returns the include with the absolute path that it has in the file at `including`.
+    fn resolve(&self, node: &Node, including: &[u8]) -> Option<Include> {
+        let (Self::File(written) | Self::Directory(written)) = self;
+        let hostname = node.facts().get(["hostname"]);
+        let hostname = hostname.as_ref().and_then(|name| name.as_str()).unwrap_or_default();
+        let written = written.replace("%h", hostname.split('.').next()?);
+
+        let mut path = if written.starts_with('/') { b"/" } else { split(including)?.0 }.to_vec();
+        for name in written.split('/') {
+            path = match name {
+                "" | "." => path,
+                ".." => {
+                    let real = node.real_directory(&path)?;
+                    split(&real).map_or(&b"/"[..], |(parent, _)| parent).to_vec()
+                }
+                name => join(&path, name.as_bytes()),
             };
         }
-        Some(kind(absolute))
+
+        Some(match self {
+            Self::File(_) => Include::File(path),
+            Self::Directory(_) => Include::Directory(path),
+        })
     }
 }
 
@@ -63,8 +86,6 @@ struct SudoPlaces {
 
 impl SudoPlaces {
     fn of(node: &Node) -> Self {
-        let hostname = node.facts().get(["hostname"]);
-        let hostname = hostname.as_ref().and_then(|name| name.as_str()).unwrap_or_default();
         let mut places = Self::default();
         // Only root can read `/etc/sudoers`, and each distribution includes this directory.
         let mut pending =
@@ -74,7 +95,7 @@ impl SudoPlaces {
             && places.files.len() < MAX_FILES
         {
             pending.extend(match include {
-                Include::File(path) => places.add_file(node, path, hostname),
+                Include::File(path) => places.add_file(node, path),
                 Include::Directory(path) => places.add_directory(node, path),
             });
         }
@@ -82,19 +103,22 @@ impl SudoPlaces {
     }
 
     /// Returns what a new file includes.
-    fn add_file(&mut self, node: &Node, path: Vec<u8>, hostname: &str) -> Vec<Include> {
+    fn add_file(&mut self, node: &Node, path: Vec<u8>) -> Vec<Include> {
         if !self.files.insert(path.clone()) {
             return Vec::new();
         }
         self.real_files.extend(node.real_entry(&path));
-        if let Ok(PathTarget::Opened { path, .. }) = resolve::open(node.root(), &path, OFlags::PATH)
-        {
-            self.real_files.insert(path);
-        }
+        // The target of a link counts also while it is missing, since a run may create it.
+        let target = resolve::open(node.root(), &path, OFlags::PATH);
+        self.real_files.extend(target.map(|target| target.path().to_vec()));
 
         let bytes = node.root().read_file(&path, MAX_FILE_BYTES).ok().flatten().unwrap_or_default();
         let text = String::from_utf8_lossy(&bytes);
-        text.lines().filter_map(|line| Include::parse(&path, line, hostname)).collect()
+
+        // A backslash continues a line, but not a comment. Both readings together miss nothing.
+        let joined = text.replace("\\\n", " ");
+        let includes = text.lines().chain(joined.lines()).filter_map(Include::parse);
+        includes.filter_map(|include| include.resolve(node, &path)).collect()
     }
 
     /// Returns the files of a new directory. sudo skips backups, such as `admins.bak`.
@@ -102,11 +126,11 @@ impl SudoPlaces {
         if !self.directories.insert(directory.clone()) {
             return Vec::new();
         }
-        let Ok(PathTarget::Opened { fd, path }) = resolve::open_directory(node.root(), &directory)
-        else {
+        let Ok(target) = resolve::open_directory(node.root(), &directory) else {
             return Vec::new();
         };
-        self.directories.insert(path);
+        self.directories.insert(target.path().to_vec());
+        let PathTarget::Opened { fd, .. } = target else { return Vec::new() };
 
         let mut names = resolve::entries(fd, "*");
         names.retain(|name| !name.contains(&b'.') && !name.ends_with(b"~"));
@@ -137,19 +161,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn include_names_an_absolute_path() {
-        let file = |path: &str| Some(Include::File(path.into()));
+    fn include_ends_where_sudo_ends_its_path() {
+        let file = |path: &str| Some(Include::File(path.to_owned()));
         for (line, expected) in [
-            ("@includedir /opt/sudo.d/", Some(Include::Directory(b"/opt/sudo.d".to_vec()))),
-            ("#includedir\tsudo.d", Some(Include::Directory(b"/etc/sudo.d".to_vec()))),
-            ("  #include ../opt/rules # ours", file("/opt/rules")),
-            ("@include /etc/rules.%h", file("/etc/rules.web1")),
-            (r#"@include "/opt/our rules""#, file("/opt/our rules")),
+            ("#includedir\tsudo.d", Some(Include::Directory("sudo.d".to_owned()))),
+            ("  @include   ../opt/rules\t# ours", file("../opt/rules")),
+            (r#"@include "/opt/our \"rules\"" # ours"#, file(r#"/opt/our "rules""#)),
             (r"@include /opt/our\ rules", file("/opt/our rules")),
             ("# include /opt/rules", None),
             ("#included are the administrators", None),
         ] {
-            assert_eq!(Include::parse(SUDOERS, line, "web1.example.org"), expected, "{line}");
+            assert_eq!(Include::parse(line), expected, "{line}");
         }
     }
 }

@@ -75,11 +75,16 @@ fn no_kind_of_revoked_access_returns_without_the_option() {
         let line = format!(r#"path = "{path}"; line = "bob ALL=(ALL) ALL""#);
         resource("line", "bob", &format!("{line}; {state}"))
     };
+    let file =
+        |path: &str, state: &str| resource("file", "rules", &format!("path = \"{path}\"; {state}"));
+    let link = r#"ensure = "symlink"; target = "/opt/rules""#;
+    let rules = r#"content = "bob ALL=(ALL) ALL\n""#;
     let ops =
         |members: &str| resource("group", "ops", &format!("name = \"ops\"; members = {members}"));
     node.machine
         .shell("install -m 440 /dev/null /etc/sudoers.d/a; install -Dm 440 /dev/null /opt/sudo/a");
     node.machine.shell("echo '@includedir /opt/sudo' >> /etc/sudoers");
+    node.machine.shell("touch /opt/rules; ln -s /opt/linked /etc/sudoers.d/linked");
     let access = || {
         node.machine.shell("grep -h bob /etc/passwd /etc/shadow /etc/group; cat /etc/sudoers.d/a /opt/sudo/a /home/bob/.ssh/* || true")
     };
@@ -89,6 +94,13 @@ fn no_kind_of_revoked_access_returns_without_the_option() {
         (key(""), key(absent), "the SSH key `new`"),
         (rule("/etc/sudoers.d/a", ""), rule("/etc/sudoers.d/a", absent), "a sudo rule of `bob`"),
         (rule("/opt/sudo/a", ""), rule("/opt/sudo/a", absent), "a sudo rule of `bob`"),
+        (file("/opt/linked", rules), file("/opt/linked", absent), "a sudo rule of `bob`"),
+        (file("/opt/sudo/b", link), file("/opt/sudo/b", absent), "behind the link /opt/sudo/b"),
+        (
+            file("/opt/sudo/c", r#"content = "@include /opt/rules\n""#),
+            file("/opt/sudo/c", absent),
+            "an include of sudo rules",
+        ),
         (bob(r#"groups = ["ops"]"#), bob("groups = []"), "the group `ops` of `bob`"),
         (ops(r#"["bob"]"#), ops("[]"), "the group `ops` of `bob`"),
         (password("old"), password("new"), "an earlier password of `bob`"),
@@ -127,7 +139,9 @@ fn failure_gives_no_rule_back_wherever_sudo_reads_it() {
     node.machine.shell(
         "useradd bob; mkdir -p /opt/sudo /srv/rules; ln -s /srv/rules/linked /etc/sudoers.d/linked
         echo '@includedir /opt/sudo' >> /etc/sudoers; echo '#include ../../srv/rules/nested' > /opt/sudo/more
-        touch /srv/rules/nested",
+        mkdir /srv/rules/deep; ln -s /srv/rules/deep /opt/link
+        printf '@include \\\\\\n /opt/link/../odd\\t# ours\\n' >> /etc/sudoers
+        touch /srv/rules/nested /srv/rules/odd",
     );
     let may_use_sudo =
         || node.machine.shell("runuser -u bob -- sudo -n echo yes || true") == "yes\n";
@@ -137,7 +151,7 @@ fn failure_gives_no_rule_back_wherever_sudo_reads_it() {
         r#"command = ["/bin/false"]; always = true; meta { require = [file.rule] }"#,
     );
 
-    for path in ["/opt/sudo/bob", "/srv/rules/nested", "/srv/rules/linked"] {
+    for path in ["/opt/sudo/bob", "/srv/rules/nested", "/srv/rules/linked", "/srv/rules/odd"] {
         node.machine.write(path, "bob ALL=(ALL) NOPASSWD: ALL\n");
         assert!(may_use_sudo(), "{path}");
         let revoking = resource("file", "rule", &format!("path = \"{path}\"; content = \"\""));

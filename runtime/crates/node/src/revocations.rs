@@ -477,15 +477,24 @@ fn planned_rights(
     for change in needed.changes.iter().filter_map(|change| change.content.as_ref()) {
         contents.insert(change.path.0.as_slice(), &change.content);
     }
+
+    let mut rights = Vec::new();
     for object in &needed.planned {
-        if let PlannedKind::File(Some(content)) = &object.kind {
-            contents.insert(object.path.as_os_str().as_encoded_bytes(), content);
+        let path = object.path.as_os_str().as_encoded_bytes();
+        match &object.kind {
+            PlannedKind::File(Some(content)) => {
+                contents.insert(path, content);
+            }
+            PlannedKind::Symlink(target) => {
+                rights
+                    .extend(host.node().right_of_link(path, target.as_os_str().as_encoded_bytes()));
+            }
+            _ => {}
         }
     }
-    let mut rights: Vec<Right> = contents
-        .into_iter()
-        .flat_map(|(path, content)| host.planned_rights_of_file(path, content))
-        .collect();
+    for (path, content) in contents {
+        rights.extend(host.planned_rights_of_file(path, content));
+    }
 
     // A resource that deletes an account, or disables a missing one, gives nothing.
     let may_create = |effect: &Effect| effect.actions.iter().any(|action| action == "create");
