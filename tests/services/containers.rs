@@ -218,9 +218,9 @@ fn compose_takes_over_project_that_somebody_has_started() {
     let shell = |script: &str| node.machine.shell(script);
     shell(&format!(
         "{IMAGE}; import docker web; mkdir /srv/app; cd /srv/app
-        echo 'services: {{ web: {{ image: web }}, debug: {{ image: web, profiles: [debug] }} }}' > compose.yaml
+        echo 'services: {{ web: {{ image: web, volumes: [/own] }}, debug: {{ image: web, profiles: [debug] }} }}' > compose.yaml
         echo 'services: {{ web: {{ ports: [\"8080:80\"] }} }}' > compose.override.yaml
-        docker compose --profile debug up -d; docker exec app-web-1 sh -c 'echo kept > /data/note'"
+        docker compose --profile debug up -d; docker exec app-web-1 sh -c 'echo kept > /data/note; echo kept > /own/note'"
     ));
     let site = |more: &str| {
         resource(
@@ -236,6 +236,8 @@ fn compose_takes_over_project_that_somebody_has_started() {
     let _ = node.converges(&site(r#"ensure = "absent""#));
     undo(&node);
     assert_eq!(state(), ("2\n".to_owned(), "kept".to_owned()));
+    assert_eq!(shell("docker exec app-web-1 sh -c 'cat /own/note'"), "kept\n");
+    let _ = node.manifest("plan", &site("")).success();
     shell("docker compose -p app stop");
     let _ = node.converges(&site(r#"profiles = ["debug"]"#));
     assert_eq!(state().1, "kept");

@@ -480,31 +480,25 @@ impl Project {
             return Ok(());
         }
         let moved_tags = Self::keep_images_for_undo(model, members)?;
-        let files =
-            [member.files(), volumes.iter().map(|_| "-".to_owned()).collect::<Vec<_>>()].concat();
         let was_stopped = !members.iter().any(|member| member.status.starts_with("Up"));
         if was_stopped && removed.len() < members.len() {
             DOCKER.with(self.arguments(&[], &["stop"])).on_undo()?;
         }
-        let up = [
-            "up",
-            if was_stopped { "--no-start" } else { "--detach" },
-            "--remove-orphans",
-            "--pull=missing",
-        ];
+
         // A service of a profile starts only if it is named.
         let services: BTreeSet<_> = members.iter().map(|member| member.service.as_str()).collect();
-        let call = DOCKER.with(
-            self.arguments(
-                &files,
-                &up.into_iter()
-                    .chain(options.iter().copied())
-                    .chain(["--"])
-                    .chain(services)
-                    .collect::<Vec<_>>(),
-            ),
-        );
-        call.stdin(volumes.unwrap_or_default()).after_undo()?;
+        let up = |files: &[String], mode: &str, options: &[&str]| {
+            let mut words = vec!["up", mode, "--remove-orphans", "--pull=missing"];
+            words.extend(options.iter().chain(&["--"]).chain(&services));
+            DOCKER.with(self.arguments(files, &words))
+        };
+        // Compose calls a container with this further file outdated. Its successor inherits the volumes, and is as declared.
+        if let Some(volumes) = volumes {
+            let files = [member.files(), vec!["-".to_owned()]].concat();
+            up(&files, "--no-start", &[]).stdin(volumes).after_undo()?;
+        }
+        let mode = if was_stopped { "--no-start" } else { "--detach" };
+        up(&member.files(), mode, options).after_undo()?;
 
         // Other projects may use such a tag too, and must not go back with this one.
         moved_tags.iter().try_for_each(Call::after_undo)
