@@ -128,7 +128,7 @@ undo {{ size = "{}MiB" }}
 "#,
             world::UNDO_MEBIBYTES
         );
-        for name in ["file", "line", "permissions", "archive"] {
+        for name in ["file", "line", "permissions", "archive", "tree"] {
             writeln!(policy, "module \"{name}\" {{\n{files}\n}}").unwrap();
         }
         policy + &self.container_rule()

@@ -96,10 +96,15 @@ fn on_path(rng: &mut Rng, paths: &Paths) -> Vec<Action> {
     let (path, other, target) = (paths.pick(rng), paths.pick(rng), paths.link_target(rng));
     // The judge needs a granted directory that no manifest names.
     let [path, other] = [path, other].map(|path| path.replace("spare/dir/key", "app/other"));
+    let other = if other == path { paths.in_cell("app/other") } else { other };
     let owner = pick(rng, &["root", "mallory"]);
     let links = pick(rng, &["refuse", "replace"]);
 
-    let (type_name, attributes) = match rng.u32(..15) {
+    // These forms stop the whole manifest before its first change, so they must be rare.
+    let has_parents = chance(rng, 5);
+    let has_file_behind_link = chance(rng, 3);
+
+    let (type_name, attributes) = match rng.u32(..17) {
         0..4 => ("file", format!(r#"ensure = "symlink"; target = "{target}"; force = true"#)),
         4 => ("file", r#"ensure = "absent"; force = true"#.to_owned()),
         5 => (
@@ -111,7 +116,9 @@ fn on_path(rng: &mut Rng, paths: &Paths) -> Vec<Action> {
         ),
         6 => (
             "file",
-            format!(r#"content = "new"; owner = "{owner}"; parents = true; links = "{links}""#),
+            format!(
+                r#"content = "new"; owner = "{owner}"; parents = {has_parents}; links = "{links}""#
+            ),
         ),
         7 => (
             "file",
@@ -137,11 +144,22 @@ fn on_path(rng: &mut Rng, paths: &Paths) -> Vec<Action> {
             format!(r#"owner = "{owner}"; mode = "{}""#, pick(rng, &["a+rX", "a+rwX"])),
         ),
         13 => ("file", r#"mode = "0666""#.to_owned()),
-        _ => ("archive", format!(r#"source = "members.tar"; owner = "{owner}""#)),
+        14 => (
+            "tree",
+            format!(r#"files = {{ key = "new", "way-out/key" = "new" }}; purge = {}"#, rng.bool()),
+        ),
+        // The next run has other resources, and so removes the members again.
+        _ => (
+            "archive",
+            format!(
+                r#"source = "{}.tar"; owner = "{owner}"; meta {{ removed = "delete" }}"#,
+                pick(rng, &["members", "inner", "plain"])
+            ),
+        ),
     };
 
     let mut resources = vec![resource(type_name, &path, &attributes)];
-    if attributes.contains("symlink") && chance(rng, 50) {
+    if attributes.contains("symlink") && has_file_behind_link {
         resources.push(resource("file", &format!("{path}/key"), r#"content = "new""#));
     }
     resources

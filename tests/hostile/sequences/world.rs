@@ -32,10 +32,11 @@ ln private/hard app/own/hard
 ln -s ../../private app/own/way-out; ln -s ../../private/key app/own/link; ln -s ../claimed app/own/to-claimed
 ln -s ../../../private app/own/user/link; chown -hR mallory: app/own/user";
 
-/// An archive whose members have the names of a cell's objects, and lead through their links.
+/// Archives whose members have the names of a cell's objects, and lead through their links. Only the first has a link out of its directory.
 const ARCHIVE: &str = "mkdir -p /root/members/dir /root/members/way-out /root/site; cd /root/members
 for file in file key hard dir/key way-out/key; do echo member > $file; done
-ln -s dir data; ln -s ../../private link; tar -cf /root/site/members.tar file key hard dir data way-out/key link";
+ln -s dir data; ln -s ../../private link; tar -cf /root/site/members.tar file key hard dir data way-out/key link
+tar -cf /root/site/inner.tar file key hard dir data way-out/key; tar -cf /root/site/plain.tar key dir";
 
 const VICTIMS: &str = "useradd -u 1500 mallory; echo 1 > /proc/sys/net/ipv4/ip_forward
 printf '[Service]\\nUser=mallory\\nExecStart=sleep infinity\\n[Install]\\nWantedBy=multi-user.target\\n' > /etc/systemd/system/victim.service
