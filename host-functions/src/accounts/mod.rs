@@ -6,7 +6,7 @@ pub(crate) mod requests;
 pub mod rights;
 #[cfg(test)]
 mod root_tests;
-mod sudo;
+pub(crate) mod sudo;
 mod undo;
 pub mod ways_in;
 

@@ -10,13 +10,13 @@ use host_drivers::accounts::{Password, files};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use crate::accounts::sudo::Include;
+use crate::accounts::sudo;
 use crate::accounts::ways_in::lists_ssh_keys;
 use crate::files::FileContent;
 use crate::shared::context::HostContext;
 use crate::shared::node::Node;
 use crate::undo::access::{
-    MAX_FILE_BYTES, has_credential, is_of_ssh_with, is_remark, lists_logins, lists_revoked_keys,
+    MAX_FILE_BYTES, has_credential, is_of_ssh_with, lists_logins, lists_revoked_keys,
 };
 
 /// The owner of a file with keys chooses its length.
@@ -119,31 +119,29 @@ pub(crate) fn rights_in_file(source: &RightSource, path: &[u8], text: &str) -> V
     }
 
     let place = escape_bytes(path);
-    let text = Zeroizing::new(text.replace("\\\n", " "));
     let mut rights = Vec::new();
-    for line in text.lines().map(str::trim) {
-        // Only sudo has rules that begin with `#`.
-        if line.starts_with('#') && (*source != RightSource::Sudo || is_remark(line)) {
-            continue;
+    if *source == RightSource::Sudo {
+        for (identity, subject) in sudo::permissions(text).take(MAX_RIGHTS_OF_FILE) {
+            let description = match subject {
+                Some(subject) => format!("a sudo rule of {}", quoted(&subject)),
+                None => format!("an include of sudo rules in {place}"),
+            };
+            rights.push(Right::new(source, identity, description));
         }
+        return rights;
+    }
 
+    for line in text.lines().map(str::trim).filter(|line| !line.starts_with('#')) {
         let words: Vec<&str> = line.split_whitespace().collect();
         let mut add = |identity, description| {
             rights.push(Right::new(source, identity, description));
         };
 
-        if *source == RightSource::Sudo {
-            // An include gives whatever its files contain, also at a time when sudo does not read them.
-            if let Some(include) = Include::parse(line) {
-                add(format!("{include:?}"), format!("an include of sudo rules in {place}"));
-            }
-            for (subject, command) in sudo_commands(line) {
-                let description = format!("a sudo rule of {}", quoted(&subject));
-                add(format!("{subject} {command}"), description);
-            }
-        } else if let Some(position) = key_position(path, line, &words) {
+        let keys = key_positions(path, line, &words);
+        for &position in &keys {
             let data = words[position];
-            let comment = words[position + 1..].join(" ");
+            let comment = words[position + 1..].iter().take(MAX_NAME_BYTES).copied();
+            let comment = comment.collect::<Vec<_>>().join(" ");
             let end = data.get(data.len().saturating_sub(12)..).unwrap_or_default();
             let name = if comment.is_empty() { format!("…{end}") } else { comment };
             let description = format!("the SSH key {} in {place}", quoted(&name));
@@ -153,17 +151,20 @@ pub(crate) fn rights_in_file(source: &RightSource, path: &[u8], text: &str) -> V
                 add(format!("without options {data}"), description.clone());
             }
             add(data.to_owned(), description);
-        } else if *source == RightSource::Sshd {
-            let is_list = |word: &&str| {
-                ["AllowUsers", "AllowGroups"].iter().any(|list| word.eq_ignore_ascii_case(list))
-            };
-            if let Some(list) = words.first().copied().filter(is_list) {
-                for name in &words[1..] {
-                    let identity = format!("{} {name}", list.to_lowercase());
-                    add(identity, format!("the login of {} in {place}", quoted(name)));
+        }
+
+        if *source == RightSource::Sshd {
+            let mut words = line.split([' ', '\t', '=', '"']).filter(|word| !word.is_empty());
+            let list = words.next().unwrap_or_default().to_lowercase();
+            if ["allowusers", "allowgroups"].contains(&list.as_str()) {
+                for name in words {
+                    add(
+                        format!("{list} {name}"),
+                        format!("the login of {} in {place}", quoted(name)),
+                    );
                 }
             }
-        } else if is_credential(path, line) {
+        } else if keys.is_empty() && is_credential(path, line) {
             add(words.join(" "), format!("a credential in {place}"));
         }
 
@@ -179,87 +180,23 @@ pub fn declared_rights(source: &RightSource, path: &[u8], entry: &str) -> Vec<Ri
     if entry.contains(char::is_whitespace) {
         return rights_in_file(source, path, entry);
     }
-    vec![Right::new(source, entry.to_owned(), String::new())]
+    vec![Right::new(source, entry.to_owned(), format!("a key in {}", escape_bytes(path)))]
 }
 
-/// Returns the position of the Base64 data of an SSH key.
-fn key_position(path: &[u8], line: &str, words: &[&str]) -> Option<usize> {
+/// Returns the position of each word that may be the Base64 data of an SSH key. An option can look like one too.
+fn key_positions(path: &[u8], line: &str, words: &[&str]) -> Vec<usize> {
     if !lists_ssh_keys(path) && !has_credential(line) {
-        return None;
+        return Vec::new();
     }
-    words.iter().position(|word| word.starts_with("AAAA"))
+    (0..words.len())
+        .filter(|&position| words[position].starts_with("AAAA"))
+        .take(MAX_RIGHTS_OF_FILE)
+        .collect()
 }
 
 fn is_credential(path: &[u8], line: &str) -> bool {
     let lists_other_credentials = lists_logins(path) && !lists_ssh_keys(path);
     has_credential(line) || (lists_other_credentials && !line.is_empty())
-}
-
-/// Returns each user of a line of sudoers with each of its commands, or an alias with each of its members.
-fn sudo_commands(line: &str) -> Vec<(String, String)> {
-    let line = line.split(" #").next().unwrap_or_default();
-    let Some((head, commands)) = line.split_once('=') else { return Vec::new() };
-    if line.starts_with("Defaults") {
-        return Vec::new();
-    }
-
-    // The last word before `=` lists the hosts, or is the name of the alias.
-    let head = head.split(',').map(str::trim).collect::<Vec<_>>().join(",");
-    let (subjects, hosts) = match head.split_whitespace().collect::<Vec<_>>()[..] {
-        [kind, alias] if kind.ends_with("_Alias") => (alias.to_owned(), ""),
-        [ref subjects @ .., hosts] => (subjects.join(" "), hosts),
-        [] => return Vec::new(),
-    };
-
-    let allowed = allowed_commands(hosts, commands);
-    let mut pairs = Vec::new();
-    for subject in subjects.split(',') {
-        pairs.extend(allowed.iter().map(|command| (subject.to_owned(), command.clone())));
-    }
-    pairs
-}
-
-/// Returns each command of a list of sudoers, and once more with each of its hosts, target users and `NOPASSWD`. So a rule
-/// that gets narrower in any of them loses an item.
-fn allowed_commands(hosts: &str, mut list: &str) -> Vec<String> {
-    // Targets and tags hold for the following commands too.
-    let mut targets = "root";
-    let mut needs_password = true;
-    let mut allowed = Vec::new();
-
-    while !list.is_empty() {
-        if let Some((inside, rest)) =
-            list.trim_start().strip_prefix('(').and_then(|rest| rest.split_once(')'))
-        {
-            // `(ALL)` and `(ALL:ALL)` are the same to most people, so the groups count only by themselves.
-            targets = inside.split(':').find(|names| !names.trim().is_empty()).unwrap_or_default();
-            list = rest;
-        }
-        let (item, rest) = list.split_once(',').unwrap_or((list, ""));
-        list = rest;
-
-        let (tags, words): (Vec<&str>, Vec<&str>) = item
-            .split_inclusive(':')
-            .flat_map(str::split_whitespace)
-            .partition(|word| word.ends_with(':') && !word.contains(char::is_lowercase));
-        if let Some(tag) = tags.iter().rfind(|tag| tag.ends_with("PASSWD:")) {
-            needs_password = *tag == "PASSWD:";
-        }
-        let command = words.join(" ");
-        if command.is_empty() || command.starts_with('!') {
-            continue;
-        }
-
-        let users = targets.split(',').map(str::trim);
-        let root = users.clone().any(|user| user == "ALL").then_some("root");
-        allowed.extend(users.chain(root).map(|user| format!("as {user}: {command}")));
-        allowed.extend(hosts.split(',').map(|host| format!("on {host}: {command}")));
-        if !needs_password {
-            allowed.push(format!("NOPASSWD: {command}"));
-        }
-        allowed.push(command);
-    }
-    allowed
 }
 
 impl Node {
@@ -332,7 +269,8 @@ impl Node {
 
     fn rights_of_account(&self, name: &str) -> Vec<Right> {
         let Ok(Some(user)) = self.user(name) else { return Vec::new() };
-        let groups = user.groups.iter().chain(&user.group_name);
+        // The private group of an account gives nothing, so a run may always put the account back into it.
+        let groups = user.groups.iter().chain(&user.group_name).filter(|group| *group != name);
         let mut rights: Vec<Right> = groups.map(|group| Right::membership(name, group)).collect();
 
         let login = self.accounts().login(self.root(), name).ok().flatten();
@@ -437,6 +375,23 @@ mod tests {
             (sudo, "#1501 ALL=(ALL) ALL", "", true),
             (sudo, "Defaults umask=077", "", false),
             (sudo, "@include /opt/rules", "", true),
+            (sudo, "# note\\\nbob ALL= ALL", "", true),
+            (sudo, "bob ALL= /bin/ls # note\\\nada ALL= ALL", "bob ALL= /bin/ls", true),
+            (sudo, "root, #1500 ALL= ALL", "root ALL= ALL", true),
+            (sudo, "User_Alias A = ada, bob : B = eve", "User_Alias A = ada : B = bob, eve", true),
+            (
+                sudo,
+                "User_Alias A = ada, \\\n bob",
+                "User_Alias A = ada\nUser_Alias B = \\\n bob",
+                true,
+            ),
+            (sudo, "bob ALL= NOPASSWD: ALL", "bob ALL= NOPASSWD: ALL, PASSWD: ALL", true),
+            (sudo, "%ops ALL= ALL", "%ops, !bob ALL= ALL", true),
+            (sudo, "%ops, !bob ALL= ALL", "%ops,  !bob ALL= ALL # left", false),
+            (sudo, "Defaults:bob !authenticate", "", true),
+            (keys, "# note\\\nssh-ed25519 AAAAa ada", "", true),
+            (keys, "command=\"a AAAAx\" ssh-rsa AAAAa", "command=\"a AAAAx\" ssh-rsa AAAAb", true),
+            ("/etc/ssh/sshd_config", "AllowUsers=ada bob", "AllowUsers=ada", true),
             (sudo, "#includedir /opt/rules", "@includedir \"/opt/rules\"", false),
             ("/etc/ssh/sshd_config", "AllowUsers ada bob", "allowusers ada", true),
             ("/etc/ssh/sshd_config", "Port 22", "Port 23", false),

@@ -1,4 +1,4 @@
-//! Finds the files from which sudo reads its rules, by following the includes of `/etc/sudoers`.
+//! Reads the configuration of sudo: which files it has, by following the includes of `/etc/sudoers`, and what their lines permit.
 
 use std::collections::BTreeSet;
 
@@ -14,16 +14,19 @@ const SUDOERS: &[u8] = b"/etc/sudoers";
 /// Ends the search in a configuration that includes far too much.
 const MAX_FILES: usize = 10_000;
 
+/// The items of a rule are the product of its lists, so a longer rule counts as one item.
+const MAX_PLAIN_BYTES: usize = 2_000;
+
 /// A line with `@include` or `@includedir`, with its path.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Include<Path = Vec<u8>> {
+enum Include<Path = Vec<u8>> {
     File(Path),
     Directory(Path),
 }
 
 impl Include<String> {
     /// Parses a line whose continuation lines are joined.
-    pub(super) fn parse(line: &str) -> Option<Self> {
+    fn parse(line: &str) -> Option<Self> {
         let directive = line.trim_start().strip_prefix(['@', '#'])?;
         let (keyword, rest) = directive.split_once(char::is_whitespace)?;
         let kind = match keyword {
@@ -34,11 +37,11 @@ impl Include<String> {
 
         let rest = rest.trim_start();
         let is_quoted = rest.starts_with('"');
-        let mut characters = rest.chars().skip(usize::from(is_quoted));
+        let mut characters = rest[usize::from(is_quoted)..].chars();
         let mut path = String::new();
         while let Some(character) = characters.next() {
             match character {
-                '\\' => path.extend(characters.next()),
+                '\\' => path.extend(unescape(&mut characters, is_quoted)),
                 '"' if is_quoted => break,
                 _ if character.is_whitespace() && !is_quoted => break,
                 _ => path.push(character),
@@ -71,6 +74,134 @@ impl Include<String> {
             Self::Directory(_) => Include::Directory(path),
         })
     }
+}
+
+/// Returns what a backslash in a path stands for, and takes that from `rest`.
+fn unescape(rest: &mut std::str::Chars<'_>, is_quoted: bool) -> Option<char> {
+    if is_quoted && !rest.as_str().starts_with('"') {
+        return Some('\\');
+    }
+    let digits = rest.as_str().strip_prefix('x').and_then(|digits| digits.get(..2));
+    match digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
+        Some(byte) => rest.nth(2).and(Some(byte.into())),
+        None => rest.next(),
+    }
+}
+
+/// Returns the lines of a file without their comments, each with its continuation lines. A backslash continues no comment.
+fn statements(text: &str) -> impl Iterator<Item = String> {
+    let mut lines = text.lines().map(without_comment);
+    std::iter::from_fn(move || {
+        let mut statement = lines.next()?.to_owned();
+        while statement.ends_with('\\') {
+            statement.pop();
+            statement.push(' ');
+            statement += lines.next().unwrap_or_default();
+        }
+        Some(statement)
+    })
+}
+
+/// `#1501` is a user id, and `#include` a directive.
+fn without_comment(line: &str) -> &str {
+    if Include::parse(line).is_some() {
+        return line.trim();
+    }
+    let starts_comment = |&(index, _): &(usize, &str)| {
+        !line[..index].ends_with('\\') && !line[index + 1..].starts_with(char::is_numeric)
+    };
+    line.match_indices('#').find(starts_comment).map_or(line, |(index, _)| &line[..index]).trim()
+}
+
+/// Returns what the text permits, so that a text which permits less lacks an item. Each item comes with the user, group
+/// or alias that it is for, except an include.
+pub(crate) fn permissions(text: &str) -> impl Iterator<Item = (String, Option<String>)> {
+    statements(text).flat_map(|statement| {
+        // An include gives whatever its files contain, also at a time when sudo does not read them.
+        if let Some(include) = Include::parse(&statement) {
+            return vec![(format!("{include:?}"), None)];
+        }
+
+        let words: Vec<&str> = statement.split_whitespace().collect();
+        let is_harmless_setting = statement.starts_with("Defaults")
+            && !["!authenticate", "exempt_group"].iter().any(|setting| statement.contains(setting));
+        if words.is_empty() || is_harmless_setting {
+            return Vec::new();
+        }
+
+        // In doubt, each edit of a statement may permit less.
+        let whole = || vec![(words.join(" "), Some(words[0].trim_end_matches(',').to_owned()))];
+        plain_permissions(&statement).unwrap_or_else(whole)
+    })
+}
+
+/// Splits a rule or an alias in which each part only adds to the others. Returns `None` for any other statement.
+fn plain_permissions(statement: &str) -> Option<Vec<(String, Option<String>)>> {
+    let (head, commands) = statement.split_once('=')?;
+    let takes_back =
+        statement.contains('!') || statement.replace("NOPASSWD", "").contains("PASSWD");
+    let is_long = statement.len() > MAX_PLAIN_BYTES;
+    if takes_back || is_long || commands.contains('=') || statement.starts_with("Defaults") {
+        return None;
+    }
+
+    // The last word before `=` lists the hosts, or is the name of the alias.
+    let head = head.split(',').map(str::trim).collect::<Vec<_>>().join(",");
+    let (subjects, hosts) = match head.split_whitespace().collect::<Vec<_>>()[..] {
+        [kind, alias] if kind.ends_with("_Alias") => (alias, ""),
+        [subjects, hosts] => (subjects, hosts),
+        _ => return None,
+    };
+
+    let allowed = allowed_commands(hosts, commands);
+    let mut items = Vec::new();
+    for subject in subjects.split(',') {
+        for command in &allowed {
+            items.push((format!("{subject} {command}"), Some(subject.to_owned())));
+        }
+    }
+    Some(items)
+}
+
+/// Returns each command of a list, and once more with each of its hosts, target users and `NOPASSWD`. So a rule that gets
+/// narrower in any of them loses an item.
+fn allowed_commands(hosts: &str, mut list: &str) -> Vec<String> {
+    // Targets and tags hold for the following commands too.
+    let mut targets = "root";
+    let mut needs_password = true;
+    let mut allowed = Vec::new();
+
+    while !list.is_empty() {
+        if let Some((inside, rest)) =
+            list.trim_start().strip_prefix('(').and_then(|rest| rest.split_once(')'))
+        {
+            // `(ALL)` and `(ALL:ALL)` are the same to most people, so the groups count only by themselves.
+            targets = inside.split(':').find(|names| !names.trim().is_empty()).unwrap_or_default();
+            list = rest;
+        }
+        let (item, rest) = list.split_once(',').unwrap_or((list, ""));
+        list = rest;
+
+        let (tags, words): (Vec<&str>, Vec<&str>) = item
+            .split_inclusive(':')
+            .flat_map(str::split_whitespace)
+            .partition(|word| word.ends_with(':') && !word.contains(char::is_lowercase));
+        needs_password &= !tags.contains(&"NOPASSWD:");
+        let command = words.join(" ");
+        if command.is_empty() {
+            continue;
+        }
+
+        let users = targets.split(',').map(str::trim);
+        let root = users.clone().any(|user| user == "ALL").then_some("root");
+        allowed.extend(users.chain(root).map(|user| format!("as {user}: {command}")));
+        allowed.extend(hosts.split(',').map(|host| format!("on {host}: {command}")));
+        if !needs_password {
+            allowed.push(format!("NOPASSWD: {command}"));
+        }
+        allowed.push(command);
+    }
+    allowed
 }
 
 /// The places from which sudo reads rules.
@@ -114,10 +245,7 @@ impl SudoPlaces {
 
         let bytes = node.root().read_file(&path, MAX_FILE_BYTES).ok().flatten().unwrap_or_default();
         let text = String::from_utf8_lossy(&bytes);
-
-        // A backslash continues a line, but not a comment. Both readings together miss nothing.
-        let joined = text.replace("\\\n", " ");
-        let includes = text.lines().chain(joined.lines()).filter_map(Include::parse);
+        let includes = statements(&text).filter_map(|statement| Include::parse(&statement));
         includes.filter_map(|include| include.resolve(node, &path)).collect()
     }
 
@@ -168,6 +296,8 @@ mod tests {
             ("  @include   ../opt/rules\t# ours", file("../opt/rules")),
             (r#"@include "/opt/our \"rules\"" # ours"#, file(r#"/opt/our "rules""#)),
             (r"@include /opt/our\ rules", file("/opt/our rules")),
+            (r"@include /opt/our\x20rules", file("/opt/our rules")),
+            (r#"@include "/opt/a\b""#, file(r"/opt/a\b")),
             ("# include /opt/rules", None),
             ("#included are the administrators", None),
         ] {

@@ -46,7 +46,7 @@ impl KeyPlaces {
 }
 
 /// Returns the Base64 data of the SSH keys in the lines that are no comments.
-pub(crate) fn key_data(text: &str) -> impl Iterator<Item = &str> {
+pub fn key_data(text: &str) -> impl Iterator<Item = &str> {
     let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
     lines.flat_map(str::split_whitespace).filter(|word| word.starts_with("AAAA"))
 }

@@ -8,6 +8,7 @@ use host_base::tree::resolve::is_trusted_owner;
 use super::log::{ChangedObject, Log};
 use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
 use crate::accounts::rights::{Right, RightSource, rights_in_file};
+use crate::accounts::sudo;
 use crate::accounts::ways_in::{key_data, lists_ssh_keys};
 use crate::shared::context::HostContext;
 use crate::shared::node::Node;
@@ -279,36 +280,25 @@ fn narrows_logins(earlier: &str, present: &str) -> bool {
 }
 
 fn has_lost_line(source: &RightSource, path: &[u8], earlier: &str, present: &str) -> bool {
-    let is_of_sudo = *source == RightSource::Sudo;
+    if *source == RightSource::Sudo {
+        let kept: BTreeSet<_> = sudo::permissions(present).collect();
+        return sudo::permissions(earlier).any(|permission| !kept.contains(&permission));
+    }
+
     let normal = |line: &str| {
         line.split_whitespace().take_while(|word| *word != "#").collect::<Vec<_>>().join(" ")
     };
     let present: BTreeSet<_> = present.lines().map(normal).collect();
-    // A rule of sudo may have got further commands.
-    let is_kept = |line: String| {
-        if !is_of_sudo {
-            return present.contains(&line);
-        }
-        let mut rests = present.range(line.clone()..).map_while(|other| other.strip_prefix(&line));
-        rests.any(|rest| rest.is_empty() || (rest.starts_with(',') && !rest.contains('!')))
-    };
-    let gives_access = |line: &str| is_of_sudo || lists_logins(path) || has_credential(line);
+    let gives_access = |line: &str| lists_logins(path) || has_credential(line);
     !path.ends_with(b"known_hosts")
         && earlier
             .lines()
             .map(str::trim)
-            .any(|line| !is_remark(line) && gives_access(line) && !is_kept(normal(line)))
+            .any(|line| !is_remark(line) && gives_access(line) && !present.contains(&normal(line)))
 }
 
-pub(crate) fn is_remark(line: &str) -> bool {
-    match line.strip_prefix('#') {
-        // For sudo, `#1501` is a user id.
-        Some(rest) => !rest.starts_with("include") && !rest.starts_with(char::is_numeric),
-        None if line.starts_with("Defaults") => {
-            !["!authenticate", "exempt_group"].iter().any(|setting| line.contains(setting))
-        }
-        None => line.is_empty(),
-    }
+fn is_remark(line: &str) -> bool {
+    line.is_empty() || line.starts_with('#')
 }
 
 /// Returns true if the line contains a key, or a hash in the form `NAME:$SCHEME$…` or `NAME:{SCHEME}…`.

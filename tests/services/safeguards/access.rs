@@ -85,6 +85,10 @@ fn no_kind_of_revoked_access_returns_without_the_option() {
         .shell("install -m 440 /dev/null /etc/sudoers.d/a; install -Dm 440 /dev/null /opt/sudo/a");
     node.machine.shell("echo '@includedir /opt/sudo' >> /etc/sudoers");
     node.machine.shell("touch /opt/rules; ln -s /opt/linked /etc/sudoers.d/linked");
+    // For sshd, a backslash continues no comment.
+    node.machine.shell(
+        r"runuser -u bob -- sh -c 'mkdir -m 700 ~/.ssh; echo \# note\\ > ~/.ssh/authorized_keys'",
+    );
     let access = || {
         node.machine.shell("grep -h bob /etc/passwd /etc/shadow /etc/group; cat /etc/sudoers.d/a /opt/sudo/a /home/bob/.ssh/* || true")
     };

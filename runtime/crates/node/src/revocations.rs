@@ -13,6 +13,7 @@ use host_access::{Domain, PATH};
 use host_base::assets::AssetSource;
 use host_base::native::PlannedKind;
 use host_functions::accounts::rights::{Right, RightSource, declared_rights};
+use host_functions::accounts::ways_in::key_data;
 use host_functions::{HostContext, Node};
 use runtime_engine::{Attempt, CheckResult, GuestChange, LifecycleContext, RequiredChanges};
 use runtime_model::author::{Commit, RunAuthor};
@@ -492,8 +493,14 @@ fn planned_rights(
             _ => {}
         }
     }
+
+    // The owner of a file chooses its other lines, and could hide a planned key among them.
+    let entries = resource.access().into_iter().flat_map(|access| &access.entries);
+    let declared = entries.filter(|entry| key_data(entry).next().is_some());
     for (path, content) in contents {
         rights.extend(host.planned_rights_of_file(path, content));
+        let source = host.node().right_source(path);
+        rights.extend(declared.clone().flat_map(|entry| declared_rights(&source, path, entry)));
     }
 
     // A resource that deletes an account, or disables a missing one, gives nothing.
