@@ -302,6 +302,8 @@ fn list_tree(git_dir: &str, commit: &str) -> Result<Vec<u8>, String> {
     }
 }
 
+const MAX_MESSAGE_BYTES: u64 = 64 << 10;
+
 const TREE_MODE: &str = "040000";
 const EXECUTABLE_MODE: &str = "100755";
 const LINK_MODE: &str = "120000";
@@ -419,11 +421,20 @@ pub fn git_command() -> Command {
 }
 
 fn git(arguments: &[&str]) -> Result<Vec<u8>, String> {
-    let output = git_command()
-        .args(arguments)
-        .output()
-        .map_err(|error| format!("`git`: {}", spawn_error_message(&error)))?;
-    let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    let failed = |error: io::Error| format!("`git`: {}", spawn_error_message(&error));
+    let mut command = git_command();
+    command.args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().map_err(failed)?;
+
+    // The server chooses how much git prints here. The output of these commands is at most one line.
+    let mut messages = Vec::new();
+    if let Some(mut stderr) = child.stderr.take() {
+        let _ = stderr.by_ref().take(MAX_MESSAGE_BYTES).read_to_end(&mut messages);
+        let _ = io::copy(&mut stderr, &mut io::sink());
+    }
+    let output = child.wait_with_output().map_err(failed)?;
+
+    let stderr = String::from_utf8_lossy(&messages).trim().to_owned();
     if output.status.success() {
         Ok(output.stdout)
     } else if stderr.is_empty() {
