@@ -14,9 +14,6 @@ const SUDOERS: &[u8] = b"/etc/sudoers";
 /// Ends the search in a configuration that includes far too much.
 const MAX_FILES: usize = 10_000;
 
-/// The items of a rule are the product of its lists, so a longer rule counts as one item.
-const MAX_PLAIN_BYTES: usize = 2_000;
-
 /// A line with `@include` or `@includedir`, with its path.
 #[derive(Debug, PartialEq, Eq)]
 enum Include<Path = Vec<u8>> {
@@ -113,95 +110,26 @@ fn without_comment(line: &str) -> &str {
     line.match_indices('#').find(starts_comment).map_or(line, |(index, _)| &line[..index]).trim()
 }
 
-/// Returns what the text permits, so that a text which permits less lacks an item. Each item comes with the user, group
-/// or alias that it is for, except an include.
+/// Returns the statements that may permit something, each with the user, group or alias that it is for. An include has none.
+///
+/// A statement counts as a whole. Only sudo knows if an edited rule still permits all that it did.
 pub(crate) fn permissions(text: &str) -> impl Iterator<Item = (String, Option<String>)> {
-    statements(text).flat_map(|statement| {
+    statements(text).filter_map(|statement| {
         // An include gives whatever its files contain, also at a time when sudo does not read them.
         if let Some(include) = Include::parse(&statement) {
-            return vec![(format!("{include:?}"), None)];
+            return Some((format!("{include:?}"), None));
+        }
+
+        let is_harmless_setting = statement.starts_with("Defaults")
+            && !["!authenticate", "exempt_group"].iter().any(|setting| statement.contains(setting));
+        if is_harmless_setting {
+            return None;
         }
 
         let words: Vec<&str> = statement.split_whitespace().collect();
-        let is_harmless_setting = statement.starts_with("Defaults")
-            && !["!authenticate", "exempt_group"].iter().any(|setting| statement.contains(setting));
-        if words.is_empty() || is_harmless_setting {
-            return Vec::new();
-        }
-
-        // In doubt, each edit of a statement may permit less.
-        let whole = || vec![(words.join(" "), Some(words[0].trim_end_matches(',').to_owned()))];
-        plain_permissions(&statement).unwrap_or_else(whole)
+        let subject = words.iter().find(|word| !word.ends_with("_Alias"))?.trim_end_matches(',');
+        Some((words.join(" "), Some(subject.to_owned())))
     })
-}
-
-/// Splits a rule or an alias in which each part only adds to the others. Returns `None` for any other statement.
-fn plain_permissions(statement: &str) -> Option<Vec<(String, Option<String>)>> {
-    let (head, commands) = statement.split_once('=')?;
-    let takes_back =
-        statement.contains('!') || statement.replace("NOPASSWD", "").contains("PASSWD");
-    let is_long = statement.len() > MAX_PLAIN_BYTES;
-    if takes_back || is_long || commands.contains('=') || statement.starts_with("Defaults") {
-        return None;
-    }
-
-    // The last word before `=` lists the hosts, or is the name of the alias.
-    let head = head.split(',').map(str::trim).collect::<Vec<_>>().join(",");
-    let (subjects, hosts) = match head.split_whitespace().collect::<Vec<_>>()[..] {
-        [kind, alias] if kind.ends_with("_Alias") => (alias, ""),
-        [subjects, hosts] => (subjects, hosts),
-        _ => return None,
-    };
-
-    let allowed = allowed_commands(hosts, commands);
-    let mut items = Vec::new();
-    for subject in subjects.split(',') {
-        for command in &allowed {
-            items.push((format!("{subject} {command}"), Some(subject.to_owned())));
-        }
-    }
-    Some(items)
-}
-
-/// Returns each command of a list, and once more with each of its hosts, target users and `NOPASSWD`. So a rule that gets
-/// narrower in any of them loses an item.
-fn allowed_commands(hosts: &str, mut list: &str) -> Vec<String> {
-    // Targets and tags hold for the following commands too.
-    let mut targets = "root";
-    let mut needs_password = true;
-    let mut allowed = Vec::new();
-
-    while !list.is_empty() {
-        if let Some((inside, rest)) =
-            list.trim_start().strip_prefix('(').and_then(|rest| rest.split_once(')'))
-        {
-            // `(ALL)` and `(ALL:ALL)` are the same to most people, so the groups count only by themselves.
-            targets = inside.split(':').find(|names| !names.trim().is_empty()).unwrap_or_default();
-            list = rest;
-        }
-        let (item, rest) = list.split_once(',').unwrap_or((list, ""));
-        list = rest;
-
-        let (tags, words): (Vec<&str>, Vec<&str>) = item
-            .split_inclusive(':')
-            .flat_map(str::split_whitespace)
-            .partition(|word| word.ends_with(':') && !word.contains(char::is_lowercase));
-        needs_password &= !tags.contains(&"NOPASSWD:");
-        let command = words.join(" ");
-        if command.is_empty() {
-            continue;
-        }
-
-        let users = targets.split(',').map(str::trim);
-        let root = users.clone().any(|user| user == "ALL").then_some("root");
-        allowed.extend(users.chain(root).map(|user| format!("as {user}: {command}")));
-        allowed.extend(hosts.split(',').map(|host| format!("on {host}: {command}")));
-        if !needs_password {
-            allowed.push(format!("NOPASSWD: {command}"));
-        }
-        allowed.push(command);
-    }
-    allowed
 }
 
 /// The places from which sudo reads rules.

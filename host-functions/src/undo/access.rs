@@ -285,9 +285,8 @@ fn has_lost_line(source: &RightSource, path: &[u8], earlier: &str, present: &str
         return sudo::permissions(earlier).any(|permission| !kept.contains(&permission));
     }
 
-    let normal = |line: &str| {
-        line.split_whitespace().take_while(|word| *word != "#").collect::<Vec<_>>().join(" ")
-    };
+    // No part of a line is left out: the owner of the file could write another line with the same rest.
+    let normal = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
     let present: BTreeSet<_> = present.lines().map(normal).collect();
     let gives_access = |line: &str| lists_logins(path) || has_credential(line);
     !path.ends_with(b"known_hosts")
@@ -358,11 +357,12 @@ mod tests {
             ("/root/.ssh/authorized_keys", both, ada, true),
             ("/root/.ssh/authorized_keys", ada, both, false),
             ("/root/.ssh/authorized_keys", ada, "restrict ssh-ed25519 AAAAa ada", true),
+            ("/root/.ssh/authorized_keys", "command=\"a # b\" ssh-rsa AAAAa", "command=\"a", true),
             ("/etc/ssh/keys/bob", both, ada, true),
             ("/root/.ssh/known_hosts", both, ada, false),
             ("/etc/sudoers.d/a", "bob ALL=(ALL) ALL", "", true),
             ("/etc/sudoers.d/a", "# bob\nDefaults lecture", "", false),
-            ("/etc/sudoers", "bob ALL= /bin/ls", "bob  ALL= /bin/ls, /bin/df # more", false),
+            ("/etc/sudoers", "bob ALL= /bin/ls", "bob  ALL= /bin/ls # more", false),
             ("/etc/sudoers", "bob ALL= ALL", "bob ALL= ALL, !/bin/sh", true),
             ("/etc/wireguard/wg0.conf", "PublicKey = a", "PublicKey = b", true),
             ("/home/ops/.ssh/authorized_principals", "ada\nbob", "ada", true),
