@@ -212,6 +212,31 @@ fn container_beside_role_uses_values_of_the_node() {
     node.machine.shell(&format!("PGPASSWORD={password} psql -h 127.0.0.1 -U shop -c '' postgres"));
 }
 
+/// The files of such a project are fine, and only its containers show the danger.
+fn assert_undo_starts_no_unsafe_project(node: &ServiceTestMachine) {
+    let site = "manifest { name = \"unsafe\" }\n".to_owned()
+        + &resource("compose", "a", r#"name = "unsafe"; path = "/srv/unsafe/compose.yaml""#);
+    let project = |service: &str| {
+        let text = format!("services: {{ a: {{ stop_grace_period: 0s, {service} }} }}");
+        node.machine.write("/srv/unsafe/compose.yaml", text);
+    };
+    node.machine.shell(
+        "mkdir /srv/unsafe; install -d -o eve /srv/eve /srv/eve/www
+        printf 'FROM web\\nLABEL com.docker.compose.project.config_files=/a' | docker build -qt labelled -",
+    );
+
+    for earlier in ["image: labelled", "image: web, volumes: ['/srv/eve/www:/a:ro']"] {
+        project(earlier);
+        node.machine.shell("cd /srv/unsafe; docker compose up -d");
+        project("image: web");
+
+        let applied = node.manifest("apply", &site).exits_with(2);
+
+        assert_contains(&applied, "an undo cannot bring the earlier containers back");
+    }
+    node.machine.shell("docker compose -p unsafe down");
+}
+
 #[test]
 fn compose_takes_over_project_that_somebody_has_started() {
     let node = ServiceTestMachine::debian_13(DOCKER);
@@ -258,7 +283,9 @@ fn compose_takes_over_project_that_somebody_has_started() {
     shell("chown -R root /srv/app; cp /srv/app/compose.override.yaml /srv/planted; label='--label com.docker.compose'
         docker create --name impostor $label.project=app $label.oneoff=False $label.project.config_files=/srv/app/compose.yaml,/srv/planted web");
     assert_contains(&node.site("apply").exits_with(1), "is not declared");
-    shell("docker rm impostor; chown -R eve /srv/app");
+    shell("docker rm impostor");
+    assert_undo_starts_no_unsafe_project(&node);
+    shell("chown -R eve /srv/app");
     shell("usermod -aG docker eve");
     let _ = node.site("plan").exits_with(2);
     assert_contains(

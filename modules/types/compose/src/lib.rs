@@ -73,6 +73,25 @@ impl Member {
         self.files.split(',').filter(|path| !path.ends_with('-')).map(str::to_owned).collect()
     }
 
+    /// Returns true if an undo may start this container again. The run may already have replaced the files that it came
+    /// from, so this asks the engine.
+    fn is_safe_to_restore(&self) -> Result<bool> {
+        const IMAGE_AND_MOUNTS: &str = r#"{{println .Image}}{{range .Mounts}}{{if eq .Type "bind"}}{{println .Source}}{{end}}{{end}}"#;
+        let found = DOCKER
+            .with(["container", "inspect", "--format", IMAGE_AND_MOUNTS, &self.name])
+            .query()?;
+        let (image, mounts) = found.split_once('\n').unwrap_or((&found, ""));
+
+        // A container inherits the labels of its image, whose author could so name the files that the undo starts.
+        let labels =
+            DOCKER.with(["image", "inspect", "--format={{json .Config}}", image]).query()?;
+        let config: Value = serde_json::from_str(&labels).unwrap_or_default();
+        let has_label_of_image =
+            !config["Labels"]["com.docker.compose.project.config_files"].is_null();
+
+        Ok(!has_label_of_image && !mounts.lines().any(can_be_redirected))
+    }
+
     /// Returns the first paths with data outside the container's volumes.
     fn unsaved_paths(&self, model: &Model) -> Result<Vec<String>> {
         const MOUNT_POINTS: &str = "{{range .Mounts}}{{println .Destination}}{{end}}{{range $path, $_ := .HostConfig.Tmpfs}}{{println $path}}{{end}}";
@@ -170,6 +189,14 @@ fn declare(path: &str, usage: &PathUse) -> Result<()> {
     }
     declare_path(&container_settings::syntax::normal_path(path), usage)
         .map_err(|error| Error::of_host("run Compose", &error))
+}
+
+/// Returns true if another user could put a link at a path that a container mounts.
+fn can_be_redirected(path: &str) -> bool {
+    let is_of_others = |path| declare(path, &inputs::trusted()).is_err();
+    !container_settings::exposes_node(path)
+        && is_of_others(path)
+        && is_of_others(inputs::directory_of(path))
 }
 
 impl Project {
@@ -318,14 +345,8 @@ impl Project {
             .map_err(|_| Error::new("`docker compose config` prints no JSON"))?;
         inputs::mounted_paths(&config).try_for_each(|path| declare(path, &PathUse::Data))?;
         inputs::refuse_writable_files(&config, &files)?;
-        let can_be_redirected = |path: &&str| {
-            !container_settings::exposes_node(path)
-                && [path, inputs::directory_of(path)]
-                    .iter()
-                    .all(|path| declare(path, &inputs::trusted()).is_err())
-        };
         let exposed_mount =
-            inputs::mounted_paths(&config).find(can_be_redirected).map(str::to_owned);
+            inputs::mounted_paths(&config).find(|path| can_be_redirected(path)).map(str::to_owned);
         Ok(Model { files, exposed_mount, services: config["services"].take() })
     }
 
@@ -469,8 +490,14 @@ impl Project {
         let are_files_trusted = !member.files().is_empty()
             && member.files().iter().all(|path| self.is_own_file(path))
             && inputs::declare_all(&member.files()).is_ok();
+        let mut are_members_safe = true;
+        for member in members {
+            are_members_safe &= member.is_safe_to_restore()?;
+        }
+
         // An undo starts the project without a look at its mounts.
         if !are_files_trusted
+            || !are_members_safe
             || model.is_some_and(|model| model.exposed_mount.is_some())
             || (has_replicas && volumes.is_some())
         {
