@@ -296,11 +296,14 @@ fn compose_takes_over_project_that_somebody_has_started() {
     assert!(!node.site("apply").exits_with(1).to_string().contains("half"));
     shell("rm /srv/app/.env");
 
-    node.machine.write("/srv/app/open.yaml", "services: { web: { volumes: ['.:/app'] } }");
-    assert_contains(
-        &node.manifest("plan", &site(r#"overrides = ["/srv/app/open.yaml"]"#)),
-        "could edit the project",
-    );
+    for mounts in ["'.:/app'", "'./.env:/a', '${DATA:-/srv/planted}:/b:ro'"] {
+        let text = format!("services: {{ web: {{ volumes: [{mounts}] }} }}");
+        node.machine.write("/srv/app/open.yaml", text);
+        assert_contains(
+            &node.manifest("plan", &site(r#"overrides = ["/srv/app/open.yaml"]"#)),
+            "could edit the project",
+        );
+    }
 
     shell(
         "useradd -m ann; mkdir /srv/other; install -o ann /dev/null /srv/other/env; ln -s /home/ann /srv/link",

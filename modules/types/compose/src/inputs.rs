@@ -45,6 +45,13 @@ pub fn read(path: &str) -> Result<String> {
 
 /// Fails if a container could edit the project, and so get any rights with the next run.
 pub fn refuse_writable_files(config: &Value, files: &[String]) -> Result<()> {
+    // Many applications mount their `.env`, which is harmless as long as the project takes no variable from it.
+    let mut files = files.to_vec();
+    let texts: Vec<_> = files.iter().map(|path| read(path)).collect::<Result<_>>()?;
+    if texts.iter().any(|text| text.contains('$')) {
+        files.push(format!("{}/.env", directory_of(&files[0])));
+    }
+
     for service in children(&config["services"]) {
         let mounts = children(&service["volumes"]);
         let has_node = service["privileged"] == true
