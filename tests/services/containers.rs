@@ -230,7 +230,7 @@ fn assert_undo_starts_no_unsafe_project(node: &ServiceTestMachine) {
         node.machine.shell("cd /srv/unsafe; docker compose up -d");
         project("image: web");
 
-        let applied = node.manifest("apply", &site).exits_with(2);
+        let applied = node.manifest("apply", &site).success();
 
         assert_contains(&applied, "an undo cannot bring the earlier containers back");
     }
@@ -262,7 +262,8 @@ fn compose_takes_over_project_that_somebody_has_started() {
     undo(&node);
     assert_eq!(state(), ("2\n".to_owned(), "kept".to_owned()));
     assert_eq!(shell("docker exec app-web-1 sh -c 'cat /own/note'"), "kept\n");
-    let _ = node.manifest("plan", &site("")).success();
+    node.compile(&site(""));
+    let _ = node.site("plan").success();
     shell("docker compose -p app stop");
     let _ = node.converges(&site(r#"profiles = ["debug"]"#));
     assert_eq!(state().1, "kept");
