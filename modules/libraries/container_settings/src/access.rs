@@ -158,6 +158,8 @@ impl Settings {
         option
             .or(self.volumes.iter().find(|text| !is_contained_mount(text)))
             .or(self.networks.iter().find(|name| *name == "host"))
+            // These labels make the container a part of a Compose project, and name the files that its undo starts.
+            .or(self.labels.keys().find(|name| name.starts_with("com.docker.compose.")))
             // An archive can replace the image of any other container.
             .or(self.archive.as_ref())
     }
