@@ -234,7 +234,23 @@ fn assert_undo_starts_no_unsafe_project(node: &ServiceTestMachine) {
 
         assert_contains(&applied, "an undo cannot bring the earlier containers back");
     }
-    node.machine.shell("docker compose -p unsafe down");
+
+    // Nor does a `container` join the project through the labels of its image.
+    node.machine.shell(
+        "l=com.docker.compose; labels=\"$l.project=unsafe $l.service=a $l.oneoff=False $l.container-number=1 $l.config-hash=x\"
+        printf 'FROM web\\nLABEL %s' \"$labels\" | docker build -qt impostor -",
+    );
+    let impostor = r#"name = "other"; image = "impostor"; options = ["--stop-timeout=0"]"#;
+    let _ = node.converges(
+        &("manifest { name = \"other\" }\n".to_owned() + &resource("container", "a", impostor)),
+    );
+    project("image: web, labels: [changed]");
+    let _ = node.manifest("apply", &site).success();
+
+    let volumes =
+        |name: &str| node.machine.shell(&format!("docker inspect -f '{{{{.Mounts}}}}' {name}"));
+    assert_ne!(volumes("unsafe-a-1"), volumes("other"));
+    node.machine.shell("docker rm -f other; docker compose -p unsafe down");
 }
 
 #[test]
@@ -286,6 +302,7 @@ fn compose_takes_over_project_that_somebody_has_started() {
     assert_contains(&node.site("apply").exits_with(1), "is not declared");
     shell("docker rm impostor");
     assert_undo_starts_no_unsafe_project(&node);
+    node.compile(&site(""));
     shell("chown -R eve /srv/app");
     shell("usermod -aG docker eve");
     let _ = node.site("plan").exits_with(2);

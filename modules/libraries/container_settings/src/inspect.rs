@@ -11,6 +11,9 @@ use crate::{Engine, Settings};
 /// Label with what a run has declared.
 pub const LABEL: &str = "runtime.declared";
 
+/// Label with which Compose takes a container for none of its services.
+pub(crate) const ONE_OFF_LABEL: (&str, &str) = ("com.docker.compose.oneoff", "True");
+
 /// Label of a container that an undo has created again, with the id of the first container.
 pub const ORIGIN_LABEL: &str = "runtime.origin";
 
@@ -157,6 +160,11 @@ impl Inspection {
             container[key] = config[key].clone();
             defaults[key] = image["Config"][key].clone();
         }
+        // The host adds this label, and the types of older releases would take it for drift.
+        if let Some(labels) = container["Labels"].as_object_mut() {
+            labels.retain(|name, value| *name != ONE_OFF_LABEL.0 || *value != ONE_OFF_LABEL.1);
+        }
+
         let name_of = |word: &String| word.split('=').next().unwrap_or_default().to_owned();
         let flags = words(&config["CreateCommand"]);
         let flags = &flags[..flags.len().saturating_sub(words(&config["Cmd"]).len())];

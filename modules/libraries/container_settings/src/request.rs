@@ -159,6 +159,12 @@ impl CreateRequest {
         };
         let mut body = json!({ "Image": settings.image, "Env": variables, "User": settings.user, "Labels": settings.labels });
         body["Labels"][LABEL] = json!(declared).to_string().into();
+        // With the labels of its image, the container could pass for a service of a Compose project, and give it a volume.
+        let (name, value) = crate::inspect::ONE_OFF_LABEL;
+        if !settings.labels.contains_key(name) {
+            body["Labels"][name] = value.into();
+        }
+
         body["HostConfig"]["RestartPolicy"]["Name"] = settings.restart.as_str().into();
         settings.command.iter().for_each(|word| push(&mut body["Cmd"], word.as_str()));
         if !settings.entrypoint.is_empty() {
