@@ -157,7 +157,7 @@ pub(crate) fn rights_in_file(source: &RightSource, path: &[u8], text: &str) -> V
             let mut words = line.split([' ', '\t', '=', '"']).filter(|word| !word.is_empty());
             let list = words.next().unwrap_or_default().to_lowercase();
             if ["allowusers", "allowgroups"].contains(&list.as_str()) {
-                for name in words {
+                for name in words.take_while(|word| !word.starts_with('#')) {
                     add(
                         format!("{list} {name}"),
                         format!("the login of {} in {place}", quoted(name)),
@@ -383,6 +383,7 @@ mod tests {
             ("/etc/ssh/sshd_config", "AllowUsers=ada bob", "AllowUsers=ada", true),
             (sudo, "#includedir /opt/rules", "@includedir \"/opt/rules\"", false),
             ("/etc/ssh/sshd_config", "AllowUsers ada bob", "allowusers ada", true),
+            ("/etc/ssh/sshd_config", "AllowUsers ada bob", "AllowUsers ada # bob", true),
             ("/etc/ssh/sshd_config", "Port 22", "Port 23", false),
             ("/etc/nginx/htpasswd", "bob:{SHA}a", "bob:{SHA}b", true),
             ("/etc/wireguard/wg0.conf", "PublicKey = a", "PublicKey = b", true),

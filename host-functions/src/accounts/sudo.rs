@@ -99,15 +99,26 @@ fn statements(text: &str) -> impl Iterator<Item = String> {
     })
 }
 
-/// `#1501` is a user id, and `#include` a directive.
+/// `#1501` is a user id, and `#include` a directive. Between quotes, `#` is text.
 fn without_comment(line: &str) -> &str {
     if Include::parse(line).is_some() {
         return line.trim();
     }
     let starts_comment = |&(index, _): &(usize, &str)| {
-        !line[..index].ends_with('\\') && !line[index + 1..].starts_with(char::is_numeric)
+        let is_quoted = line[..index].matches('"').count() % 2 == 1;
+        !is_quoted
+            && !line[..index].ends_with('\\')
+            && !line[index + 1..].starts_with(char::is_numeric)
     };
     line.match_indices('#').find(starts_comment).map_or(line, |(index, _)| &line[..index]).trim()
+}
+
+/// Returns false for a comment, and for a setting that lets nobody do more.
+pub(crate) fn may_permit(line: &str) -> bool {
+    if line.starts_with("Defaults") {
+        return ["!authenticate", "exempt_group"].iter().any(|setting| line.contains(setting));
+    }
+    !without_comment(line).is_empty()
 }
 
 /// Returns the statements that may permit something, each with the user, group or alias that it is for. An include has none.
@@ -120,9 +131,7 @@ pub(crate) fn permissions(text: &str) -> impl Iterator<Item = (String, Option<St
             return Some((format!("{include:?}"), None));
         }
 
-        let is_harmless_setting = statement.starts_with("Defaults")
-            && !["!authenticate", "exempt_group"].iter().any(|setting| statement.contains(setting));
-        if is_harmless_setting {
+        if !may_permit(&statement) {
             return None;
         }
 

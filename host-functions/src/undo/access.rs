@@ -258,7 +258,12 @@ fn listed_names<'t>(text: &'t str, keyword: &str) -> BTreeSet<(&'t str, &'t str)
         if name.eq_ignore_ascii_case("Match") {
             condition = value;
         } else if name.eq_ignore_ascii_case(keyword) {
-            names.extend(value.split_whitespace().map(|name| (condition, name)));
+            names.extend(
+                value
+                    .split_whitespace()
+                    .take_while(|word| !word.starts_with('#'))
+                    .map(|name| (condition, name)),
+            );
         }
     }
     names
@@ -279,21 +284,17 @@ fn narrows_logins(earlier: &str, present: &str) -> bool {
         })
 }
 
+/// Returns true unless each line that gives access is still there, exactly and in its order. Any looser comparison lets the
+/// owner of a file write a line that stands in for a revoked one.
 fn has_lost_line(source: &RightSource, path: &[u8], earlier: &str, present: &str) -> bool {
-    if *source == RightSource::Sudo {
-        let kept: BTreeSet<_> = sudo::permissions(present).collect();
-        return sudo::permissions(earlier).any(|permission| !kept.contains(&permission));
-    }
+    let gives_access = |line: &&str| match source {
+        RightSource::Sudo => sudo::may_permit(line),
+        _ => !is_remark(line) && (lists_logins(path) || has_credential(line)),
+    };
+    let mut present = present.lines().map(str::trim_ascii);
+    let mut earlier = earlier.lines().map(str::trim_ascii).filter(gives_access);
 
-    // No part of a line is left out: the owner of the file could write another line with the same rest.
-    let normal = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
-    let present: BTreeSet<_> = present.lines().map(normal).collect();
-    let gives_access = |line: &str| lists_logins(path) || has_credential(line);
-    !path.ends_with(b"known_hosts")
-        && earlier
-            .lines()
-            .map(str::trim)
-            .any(|line| !is_remark(line) && gives_access(line) && !present.contains(&normal(line)))
+    !path.ends_with(b"known_hosts") && earlier.any(|line| !present.any(|kept| kept == line))
 }
 
 fn is_remark(line: &str) -> bool {
@@ -362,7 +363,15 @@ mod tests {
             ("/root/.ssh/known_hosts", both, ada, false),
             ("/etc/sudoers.d/a", "bob ALL=(ALL) ALL", "", true),
             ("/etc/sudoers.d/a", "# bob\nDefaults lecture", "", false),
-            ("/etc/sudoers", "bob ALL= /bin/ls", "bob  ALL= /bin/ls # more", false),
+            ("/etc/sudoers", "bob ALL= /bin/ls", "# more\nada ALL= ALL\n bob ALL= /bin/ls", false),
+            (
+                "/etc/sudoers",
+                "a ALL= ALL\na ALL= !ALL\na ALL= ALL",
+                "a ALL= ALL\na ALL= !ALL",
+                true,
+            ),
+            ("/etc/sudoers", "Defaults:bob passprompt=\"# \", !authenticate", "", true),
+            ("/root/.ssh/authorized_keys", ada, "ssh-ed25519\u{a0}AAAAa\u{a0}ada", true),
             ("/etc/sudoers", "bob ALL= ALL", "bob ALL= ALL, !/bin/sh", true),
             ("/etc/wireguard/wg0.conf", "PublicKey = a", "PublicKey = b", true),
             ("/home/ops/.ssh/authorized_principals", "ada\nbob", "ada", true),
@@ -395,6 +404,7 @@ mod tests {
             ("AllowGroups ops", "", true),
             ("AllowUsers ada bob", "allowusers ada", true),
             ("AllowUsers ada", "AllowUsers ada bob", false),
+            ("AllowUsers ada bob", "AllowUsers ada # bob has left", true),
             (
                 "AllowUsers ada bob\nMatch Host a\nAllowUsers bob",
                 "AllowUsers ada\nMatch Host a\nAllowUsers bob",
