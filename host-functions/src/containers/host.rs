@@ -142,9 +142,9 @@ impl HostContext {
 
     /// Returns true if the engine has a container of this name that no run has created.
     fn is_started_by_hand(&self, declared: &Settings) -> Result<bool, HostCallError> {
-        let found = self.engine_api(declared.engine).container(&declared.name)?;
-        Ok(found
-            .is_some_and(|found| found["Config"]["Labels"][container_settings::LABEL].is_null()))
+        let api = self.engine_api(declared.engine);
+        let Some(found) = api.container(&declared.name)? else { return Ok(false) };
+        Ok(api.inspection(&found, None)?.declared_options().is_none())
     }
 
     /// Authorises the start of the container that the engine has under the declared name. Somebody else may have created it.
@@ -163,7 +163,8 @@ impl HostContext {
             found.declared_image = api.image_id(image)?;
         }
 
-        if found.has_unlisted_privilege() {
+        // An engine has more ways to give a container the node than any list of ours.
+        if found.declared_options().is_none() || found.has_unlisted_privilege() {
             request = request.needs_object(Domain::Container, PRIVILEGED, &declared.name);
         }
         self.authorize_creation(request, &found.settings(declared))

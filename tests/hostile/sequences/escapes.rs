@@ -184,14 +184,20 @@ fn manifest_starts_no_privileged_container_of_administrator() {
     let world = World::of(&case(Mounts::ReadOnly, []));
     let create = "docker rm -f shop; docker create --name shop --restart=always --stop-timeout=0 -v /data/0/app/own/data:/mounted:ro";
 
-    // The first would only be started, and the second replaced.
-    for option in ["--uts=host", "--volume=/:/host"] {
+    // The first two would only be started. The replacement of the last would inherit its volume.
+    let bound_volume = "--mount=dst=/host,volume-opt=type=none,volume-opt=o=bind,volume-opt=device=/root --env=A=b";
+    for option in
+        ["--uts=host", "--security-opt=systempaths=unconfined", "--volume=/:/host", bound_volume]
+    {
         world.machine.shell(&format!("{create} {option} localhost/web:1"));
         assert_contains(&world.apply(&container(":ro"), "").exits_with(1), "is denied");
         assert_eq!(world.machine.shell("docker ps -q"), "");
     }
 
-    world.machine.shell(&format!("{create} localhost/web:1"));
+    // A container that a run has created starts again under the same rule.
+    world.machine.shell("docker rm shop");
+    let _ = world.apply(&container(":ro"), "").success();
+    world.machine.shell("docker stop shop");
     let _ = world.apply(&container(":ro"), "").success();
 }
 
