@@ -87,10 +87,9 @@ pub fn generate(seed: u64) -> Case {
             let mut actions = generator.preparations();
             let turns = names.iter().skip(run).step_by(RUNS).filter(|name| **name != "log#panic");
             let calls: Vec<(&str, &str)> = if cell == 0 {
-                // The first cell gives each function its turn.
-                turns
-                    .map(|name| (if seed.is_multiple_of(2) { "check" } else { "apply" }, *name))
-                    .collect()
+                // The first cell gives each function its turn. A lookup that needs no grant is denied only in `inspect`.
+                let phase = ["check", "apply", "check", "apply", "inspect"][(seed % 5) as usize];
+                turns.map(|name| (phase, *name)).collect()
             } else {
                 generator.sequence(&names)
             };
