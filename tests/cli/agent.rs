@@ -387,7 +387,7 @@ fn key_of_another_team_takes_no_manifest_away() {
 }
 
 #[test]
-fn withheld_release_replaces_no_newer_one_of_another_key() {
+fn agent_rejects_older_release_of_second_signer() {
     let agent = Agent::new();
     let narrow = agent.read("policy.hcl");
     let wide = format!(

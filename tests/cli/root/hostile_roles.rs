@@ -63,7 +63,7 @@ fn role_from_git_names_no_repository_of_its_user() {
 
 #[test]
 #[ignore = "needs git"]
-fn pin_of_a_role_is_no_name_that_the_server_resolves() {
+fn fetch_rejects_ref_as_pinned_commit() {
     let node = with_repository();
     assert!(run(&node, &["fetch", "site.hcl"]).starts_with("exit 0"));
     let lock = node.read("runtime.lock");

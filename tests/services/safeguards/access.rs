@@ -138,7 +138,7 @@ fn no_kind_of_revoked_access_returns_without_the_option() {
 }
 
 #[test]
-fn failure_gives_no_rule_back_wherever_sudo_reads_it() {
+fn rollback_keeps_included_sudo_rule_revoked() {
     let node = ServiceTestMachine::without_init_with("openssh-server sudo");
     node.machine.shell(
         "useradd bob; mkdir -p /opt/sudo /srv/rules; ln -s /srv/rules/linked /etc/sudoers.d/linked

@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn name_of_a_file_adds_no_line_to_the_digest() {
+    fn checksum_line_escapes_newline() {
         assert_eq!(checksum_line("1", "a.hcl"), "1  a.hcl\n");
         assert_eq!(checksum_line("1", "a.hcl\n2  b\\c"), "\\1  a.hcl\\n2  b\\\\c\n");
     }
