@@ -239,7 +239,7 @@ impl Node {
         rights
     }
 
-    /// Returns the right that a symbolic link gives in the place of a file with keys or rules: whatever its target contains.
+    /// Returns the right for a symbolic link at `path`, or `None` unless that path is for keys or sudo rules.
     pub fn right_of_link(&self, path: &[u8], target: &[u8]) -> Option<Right> {
         if !self.lists_access(path) {
             return None;

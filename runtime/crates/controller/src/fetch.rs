@@ -45,10 +45,10 @@ pub struct FetchedRepository {
     pub left_out: Vec<String>,
 }
 
-/// What a fetch may change in `runtime.lock`.
+/// Selects how a fetch changes `runtime.lock`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pins {
-    /// Nothing. A manifest then learns nothing from a source whose content its author does not know.
+    /// It fails for an unpinned source, so a manifest cannot read a private repository through it.
     Keep,
     /// It pins new sources.
     Add,
