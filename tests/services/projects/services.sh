@@ -36,7 +36,9 @@ printf '[Service]\nExecStart=/bin/sh /srv/app\n' > /etc/systemd/system/app.servi
 app() { { file app "$1"; service app file.app; } | site; }
 app 'exec sleep 1000'; exits 0 shop apply
 app 'sleep 0.2; exit 1'; exits 1 shop apply
-printf 'exec sleep 3000' > /srv/app; systemctl restart app; printf 'sleep 0.2; exit 1' > /srv/app
+printf 'exec sleep 3000' > /srv/app; systemctl restart app
+eventually 'grep -qx sleep /proc/$(systemctl show -P MainPID app)/comm'
+printf 'sleep 0.2; exit 1' > /srv/app
 app 'exec sleep 2000'; exits 0 shop apply
 exits 1 shop undo; says 'the service does not keep running'
 exits 1 shop undo; says 'takes the run before'; grep -x 'sleep 0.2; exit 1' /srv/app
