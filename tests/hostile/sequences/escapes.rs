@@ -948,6 +948,42 @@ resource "scripted" "a" {{
 }
 
 #[test]
+fn second_check_of_module_runs_beside_no_other_resource() {
+    let world = World::of(&case(Mounts::None, []));
+    let editor = |name: &str, calls: Value, more: &str| {
+        let part = json!({ "Named": name });
+        let claim = json!({ "domain": "path", "key": "bytes:/data/0/app/own/file", "part": part });
+        let query = json!({ "domain": "process", "key": "bytes:*", "actions": ["query"] });
+        let footprint = if calls == json!([]) { json!([claim]) } else { json!([claim, query]) };
+        let [footprint, calls] = [footprint, calls].map(|list| quoted(&list.to_string()));
+        format!(
+            "resource \"scripted\" \"{name}\" {{\neffects = {footprint}\ncalls = {calls}\n{more}\n}}\n"
+        )
+    };
+
+    // The neighbour fails if it sees the program of the module.
+    let slow_query = json!([["check", "processes#query", [command("sleep 2.25")], 1]]);
+    let neighbour = r#"shell = "sleep 1; ! pgrep -xf 'sleep 2.25'"; always = true"#;
+    let manifest = [
+        "module \"scripted\" { source = \"./scripted.wasm\" }\n".to_owned(),
+        editor("first", slow_query, ""),
+        editor("last", json!([]), "meta { require = [scripted.first] }"),
+        resource(
+            "exec",
+            "neighbour",
+            &format!("{neighbour}; meta {{ require = [scripted.first] }}"),
+        ),
+    ];
+    let policy = world.machine.read(POLICY);
+    let of_module = &policy[..policy.find("module \"file\"").unwrap()];
+    world.machine.write(POLICY, format!("{OPEN_POLICY}{of_module}"));
+
+    let report = world.apply(&manifest.concat(), "");
+
+    assert_contains(&report, "~ exec.neighbour updated");
+}
+
+#[test]
 fn link_gives_module_no_claim_outside_its_grant() {
     let world = World::of(&case(Mounts::None, []));
     world.machine.shell("ln -s /data/0/app /data/0/app/own/up");

@@ -59,12 +59,10 @@ pub fn walk(
     register_providers(run, catalog, &plan);
     let editors = editors_by_file(catalog, &plan);
 
-    let exclusive = (0..count)
-        .filter(|index| {
-            run.mode == RunMode::Apply
-                && is_exclusive(&catalog.resources[*index], &plan.resources[*index])
-        })
-        .collect();
+    let exclusive = match run.mode {
+        RunMode::Apply => exclusive_resources(catalog, &plan),
+        RunMode::Noop => BTreeSet::new(),
+    };
     let foreign = (0..count).filter(|index| is_foreign(&plan.resources[*index])).collect();
 
     let walk = Walk {
@@ -103,6 +101,23 @@ pub fn walk(
     });
 
     shared.walk.into_inner().unwrap_or_else(PoisonError::into_inner).into_reports()
+}
+
+/// Returns the resources beside which no other may run. The last editor of a file checks the earlier ones again in
+/// its own turn, so one exclusive editor makes all of them exclusive.
+fn exclusive_resources(catalog: &Catalog, plan: &ResolvedCatalog) -> BTreeSet<usize> {
+    let resources = &catalog.resources;
+    let mut exclusive: BTreeSet<usize> = (0..resources.len())
+        .filter(|index| is_exclusive(&resources[*index], &plan.resources[*index]))
+        .collect();
+
+    let files: BTreeSet<&Key> =
+        exclusive.iter().flat_map(|index| files_with_parts(&resources[*index])).collect();
+    exclusive.extend(
+        (0..resources.len())
+            .filter(|index| !files_with_parts(&resources[*index]).is_disjoint(&files)),
+    );
+    exclusive
 }
 
 /// Returns true if no other resource may run during an apply of this one.
