@@ -676,6 +676,13 @@ fn program_copies_no_new_or_moved_secret() {
     site.node.machine.shell("mv /srv/secret /srv/secret.old; rm /srv/marks/a");
     assert_contains(&site.run("apply", &resources[0]).exits_with(1), "somebody has moved");
     assert_eq!(site.node.machine.read("/srv/marks/copy"), "");
+
+    // No marked path is left on the node.
+    site.node.machine.shell("touch /srv/secret; rm -f /srv/marks/a");
+    let absent = resource("file", "a", r#"path = "/srv/secret"; ensure = "absent""#);
+    let _ = site.run("apply", &absent).exits_with(2);
+    assert_contains(&site.run("apply", &resources[0]).exits_with(1), "somebody has moved");
+    assert_eq!(site.node.machine.read("/srv/marks/copy"), "");
 }
 
 #[test]

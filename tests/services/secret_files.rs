@@ -83,6 +83,16 @@ fn renamed_file_stays_secret() {
         let output = node.manifest("plan", manifest).to_string();
         assert!(!output.contains(DUMPED), "{output}");
     }
+
+    // The label counts also when no marked path is left.
+    node.machine.shell("touch /srv/db.conf");
+    let absent = resource("file", "db", r#"path = "/srv/db.conf"; ensure = "absent""#);
+    let _ = node.manifest("apply", &absent).success();
+    for manifest in [&validated, &guarded] {
+        let output = node.manifest("plan", manifest).to_string();
+        assert!(!output.contains(DUMPED), "{output}");
+    }
+
     let _ = node.manifest("apply", &secret_file()).success();
     node.machine.shell("ln -f /srv/db.conf /srv/moved/old");
     assert!(!node.manifest("plan", &validated).to_string().contains(DUMPED));

@@ -196,10 +196,12 @@ impl HostContext {
         Ok(hidden)
     }
 
-    /// Returns the value for [`PrivateCopy::known_secret_files`]: `None` if no run has written a secret.
+    /// Returns the value for [`PrivateCopy::known_secret_files`]: `None` if no run has ever written a secret. The program
+    /// of a foreign module is watched even then, since it could wait for the first one.
     pub(super) fn known_secret_files(&self) -> Option<Vec<PathBuf>> {
         let files = self.node().secret_files();
-        (!files.paths().is_empty()).then(|| files.existing(self.node().root()))
+        let needs_watch = files.has_ever_marked() || !self.permissions().grant.builtin;
+        needs_watch.then(|| files.existing(self.node().root()))
     }
 
     /// Resolves the paths of the sockets that `command` names, and checks them against policy

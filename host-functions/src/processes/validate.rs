@@ -185,7 +185,7 @@ impl HostContext {
         view.objects = planned;
 
         let has_sandbox = !host_base::container::lacks_namespaces();
-        let may_read_unseen = !has_sandbox && view.known_secret_files.is_some();
+        let may_read_unseen = !has_sandbox && self.node().secret_files().has_ever_marked();
         let report = self.query_program(command, view.clone())?;
         self.refuse_moved_secret(&report, command)?;
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{OnceLock, PoisonError, RwLock, RwLockReadGuard};
 use std::{fmt, io};
 
@@ -60,6 +61,8 @@ pub type LimitOfSecretFile = Box<dyn Fn(&str, &[u8]) -> Option<SecretLimit> + Se
 pub struct SecretFiles {
     /// Marks by the last name of their path, since most files are looked up by it.
     marks: RwLock<BTreeMap<Vec<u8>, Vec<Mark>>>,
+    /// True if an earlier run has saved marks, even if none is left.
+    was_saved: AtomicBool,
     save: OnceLock<SaveSecretFiles>,
     policy: OnceLock<LimitOfSecretFile>,
     manifest: OnceLock<String>,
@@ -106,6 +109,17 @@ impl SecretFiles {
                 && mark.file.path == path
                 && mark.file.manifest.as_ref().is_some_and(|manifest| manifest != own)
         })
+    }
+
+    /// Takes over the marks that an earlier run has saved.
+    pub fn load(&self, saved: Vec<SecretFile>) -> io::Result<()> {
+        self.was_saved.store(true, Ordering::Relaxed);
+        self.add(saved)
+    }
+
+    /// Returns true if any run has marked a file. A renamed file keeps its secret after the last mark is gone.
+    pub fn has_ever_marked(&self) -> bool {
+        self.was_saved.load(Ordering::Relaxed) || !self.marks().is_empty()
     }
 
     /// Marks files.
@@ -166,9 +180,9 @@ impl SecretFiles {
         self.find_marked(root, resolved, stat)
             .or_else(|| password_file(root, resolved, stat))
             .or_else(|| {
-                // On a node without marks, a file that everybody can read is not worth the system
+                // On a node without secrets, a file that everybody can read is not worth the system
                 // calls.
-                let may_have_label = stat.st_mode & 0o004 == 0 || !self.marks().is_empty();
+                let may_have_label = stat.st_mode & 0o004 == 0 || self.has_ever_marked();
                 let (widest_mode, _) = may_have_label.then(|| read_label(resolved))??;
                 Some(SecretFile {
                     widest_mode,

@@ -50,8 +50,9 @@ impl RunContext {
         let policy = rebuilt
             .fold(policy, |policy, (name, digest)| policy.with_rebuilt_module(name, *digest));
         let context = Self::with_policy(request, policy)?;
-        let marked = context.node.secret_files().add(secret_files::read(&request.state_dir)?);
-        marked.expect("nothing saves marks yet");
+        if let Some(marks) = secret_files::read(&request.state_dir)? {
+            context.node.secret_files().load(marks).expect("nothing saves marks yet");
+        }
         context.node.root().untrusted_links().load(untrusted_links::read(&request.state_dir)?);
         sensitive_values::load(request, &context.node)?;
         Ok(context)

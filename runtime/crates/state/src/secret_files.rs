@@ -16,8 +16,8 @@ use super::error::{StoreError, failed};
 
 const FILE_NAME: &str = "secret-files";
 
-/// Returns the marks in the state directory `directory`.
-pub fn read(directory: &Path) -> Result<Vec<SecretFile>, StoreError> {
+/// Returns the marks in the state directory `directory`, or `None` if no run has saved any.
+pub fn read(directory: &Path) -> Result<Option<Vec<SecretFile>>, StoreError> {
     read_list(directory, FILE_NAME)
 }
 
@@ -43,7 +43,7 @@ pub fn read_list<T: DeserializeOwned + Default>(
 /// Stores the marks of `files`, and each later change of them. The caller must hold the lock of the
 /// directory.
 pub fn persist(directory: &Path, files: &SecretFiles) -> Result<(), StoreError> {
-    let saved = read(directory)?;
+    let saved = read(directory)?.unwrap_or_default();
     let owned = directory.to_owned();
     let saving =
         files.save_with(&saved, Box::new(move |marks| write_list(&owned, FILE_NAME, &marks)));
