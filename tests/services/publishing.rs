@@ -225,6 +225,13 @@ fn failed_health_check_starts_a_repair() {
     node.shell("systemctl stop runtime-agent.timer; systemctl start runtime-agent; echo broken > /srv/motd");
     wait_until(|| has_motd(&node, "one"));
 
+    // Under the policy that `agent enable` has written, a leaver loses his processes.
+    node.shell("useradd -u 1500 bob; systemd-run --slice user-1500 --uid bob sleep 999");
+    node.shell("until pgrep -u bob sleep; do sleep 0.1; done");
+    node.write("/root/leaver.hcl", resource("user", "bob", r#"name = "bob"; disabled = true"#));
+    let _ = typed(&node, "runtime apply /root/leaver.hcl").success();
+    let _ = node.check("pgrep -u bob sleep").exits_with(1);
+
     let settings = node.read("/etc/runtime/agent.hcl");
     assert_contains(
         &typed(&node, "runtime agent enable --from /srv/other").exits_with(64),

@@ -41,6 +41,14 @@ const OPEN_POLICY: &str = r#"# Written by `runtime agent enable`. `runtime polic
 builtins { allow = ["*"] }
 health { run = [["**"]] }
 manifest { read = ["/", "/**"] }
+
+# Ends the sessions of a leaver.
+module "user" {
+  accounts {
+    users = ["*"]
+    verbs = ["kill"]
+  }
+}
 "#;
 
 const GIT_NOTICE: &str = "note: with git, this node compiles the manifest itself. It can read the whole repository, \
