@@ -115,6 +115,29 @@ impl Node {
         KeyPlaces(defaults.into_iter().chain(self.sshd_paths("AuthorizedKeysFile")).collect())
     }
 
+    /// Returns true if sshd reads keys from `path`, although the file lacks the usual name. Its settings are read once
+    /// for each run.
+    pub(crate) fn is_unusual_key_file(&self, path: &[u8]) -> bool {
+        struct UnusualPlaces(KeyPlaces);
+
+        let UnusualPlaces(places) = self.state(|| {
+            let mut patterns = self.sshd_paths("AuthorizedKeysFile");
+            patterns.retain(|pattern| !lists_ssh_keys(format!("/{pattern}").as_bytes()));
+            UnusualPlaces(KeyPlaces(patterns))
+        });
+        if places.0.is_empty() {
+            return false;
+        }
+        let Some((_, name)) = host_access::split(path) else { return false };
+
+        let users = self.local_users().unwrap_or_default();
+        let mut files = users.iter().flat_map(|(user, id, home)| places.of(user, *id, home));
+        files.any(|file| {
+            let file = file.as_bytes();
+            file == path || (file.ends_with(name) && self.real_entry(file).as_deref() == Some(path))
+        })
+    }
+
     /// Returns the paths that a keyword has in any part of the configuration of sshd.
     pub(crate) fn sshd_paths(&self, keyword: &str) -> Vec<String> {
         let files = self.sshd_files();

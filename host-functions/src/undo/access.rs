@@ -112,7 +112,8 @@ pub(super) fn is_revoked(context: &HostContext, log: &Log, object: &ChangedObjec
             .state_of(name, before.extent(), ContentCopy::Nothing)
             .map_or(true, |present| is_wider_account(before, &present)),
         (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(earlier)) => match &earlier.kind {
-            PathKind::Symlink(_) => node.lists_access(path),
+            // The settings behind another link may keep somebody out.
+            PathKind::Symlink(_) => node.lists_access(path) || path.starts_with(b"/etc/ssh/"),
             // Its owner can put any line into a file, and could so keep a failed run in place.
             _ if !node.lists_access(path)
                 && !path.starts_with(b"/etc/")
@@ -222,7 +223,7 @@ impl Node {
 
     /// Returns true for a file in which each line gives access.
     pub(crate) fn lists_access(&self, path: &[u8]) -> bool {
-        lists_logins(path) || self.lists_sudo_rules(path)
+        lists_logins(path) || self.lists_sudo_rules(path) || self.is_unusual_key_file(path)
     }
 }
 

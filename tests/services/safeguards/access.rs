@@ -169,6 +169,31 @@ fn rollback_keeps_included_sudo_rule_revoked() {
 }
 
 #[test]
+fn rollback_keeps_unusual_files_of_sshd_revoked() {
+    let node = ServiceTestMachine::without_init_with("openssh-server sudo");
+    node.machine.shell(&format!(
+        "useradd -m bob; mkdir -p /run/sshd; cd /etc/ssh/sshd_config.d
+        echo 'AuthorizedKeysFile .keys' > keys.conf; runuser -u bob -- sh -c 'echo {OTHER_KEY} > ~/.keys'
+        touch /srv/open; echo 'DenyUsers bob' > /srv/closed; ln -s /srv/open users.conf"
+    ));
+    let link = r#"ensure = "symlink"; target = "/srv/closed""#;
+    let failure = r#"command = ["/bin/false"]; always = true; meta { require = [file.access] }"#;
+
+    for (path, state, is_revoked) in [
+        ("/home/bob/.keys", r#"content = """#, "test ! -s /home/bob/.keys"),
+        ("/etc/ssh/sshd_config.d/users.conf", link, "sshd -T | grep -x 'denyusers bob'"),
+    ] {
+        let revoking = resource("file", "access", &format!("path = \"{path}\"; {state}"));
+        node.machine.write("/root/site/site.hcl", revoking + &resource("exec", "fails", failure));
+
+        let report = node.run(&["apply", "/root/site/site.hcl", "--undo-on-failure"]).exits_with(1);
+
+        assert_contains(&report, "exec.fails failed");
+        node.machine.shell(&format!("{is_revoked}; runtime disown site"));
+    }
+}
+
+#[test]
 fn lock_out_keeps_the_access_of_other_accounts_revoked() {
     let hosts = Hosts::with(&["web1"], Setup::boot);
     let machine = &hosts.machines[0].1;
