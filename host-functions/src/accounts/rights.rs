@@ -121,7 +121,7 @@ pub(crate) fn rights_in_file(source: &RightSource, path: &[u8], text: &str) -> V
     let place = escape_bytes(path);
     let mut rights = Vec::new();
     if *source == RightSource::Sudo {
-        for (identity, subject) in sudo::permissions(text).take(MAX_RIGHTS_OF_FILE) {
+        for (identity, subject) in sudo::permissions(text) {
             let description = match subject {
                 Some(subject) => format!("a sudo rule of {}", quoted(&subject)),
                 None => format!("an include of sudo rules in {place}"),
@@ -341,6 +341,14 @@ impl HostContext {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_rule_of_long_sudoers_is_a_right() {
+        let count = MAX_RIGHTS_OF_FILE + 1;
+        let rules: Vec<String> = (0..count).map(|id| format!("user{id} ALL= ALL")).collect();
+        let rights = rights_in_file(&RightSource::Sudo, b"/etc/sudoers", &rules.join("\n"));
+        assert_eq!(rights.len(), count);
+    }
 
     #[test]
     fn edit_of_file_revokes_only_what_somebody_loses() {

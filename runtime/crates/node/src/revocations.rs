@@ -346,7 +346,11 @@ impl Revocations {
 
         for source in &sources {
             let count = self.lock().values().filter(|record| record.source == *source).count();
-            let room = MAX_RECORDS_OF_SOURCE.saturating_sub(count);
+            let room = match source {
+                // Only root chooses the number of these rules.
+                RightSource::Sudo => usize::MAX,
+                _ => MAX_RECORDS_OF_SOURCE.saturating_sub(count),
+            };
             rights.extend(node.rights(source).into_iter().take(room));
         }
         if rights.is_empty() {
