@@ -9,7 +9,7 @@ use rustix::fs::OFlags;
 use crate::shared::node::Node;
 use crate::undo::access::MAX_FILE_BYTES;
 
-const SUDOERS: &[u8] = b"/etc/sudoers";
+pub(crate) const SUDOERS: &[u8] = b"/etc/sudoers";
 
 /// Ends the search in a configuration that includes far too much.
 const MAX_FILES: usize = 10_000;

@@ -221,6 +221,13 @@ impl Node {
         })
     }
 
+    /// Returns true if the file has keys or sudo rules that count only because this node is set up to read it. No type
+    /// can know that from the path.
+    pub fn lists_access_in_unusual_place(&self, path: &[u8]) -> bool {
+        let is_of_sudo = self.lists_sudo_rules(path) && !path.starts_with(sudo::SUDOERS);
+        (is_of_sudo || self.is_unusual_key_file(path)) && self.lists_credentials(path)
+    }
+
     /// Returns true for a file in which each line gives access.
     pub(crate) fn lists_access(&self, path: &[u8]) -> bool {
         lists_logins(path) || self.lists_sudo_rules(path) || self.is_unusual_key_file(path)

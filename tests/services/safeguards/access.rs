@@ -169,6 +169,30 @@ fn rollback_keeps_included_sudo_rule_revoked() {
 }
 
 #[test]
+fn dropped_rule_in_unusual_place_is_deleted_or_stuck() {
+    let node = ServiceTestMachine::without_init_with("openssh-server sudo");
+    node.machine.shell(
+        "useradd ada; useradd bob; mkdir /opt/sudo; echo '@includedir /opt/sudo' >> /etc/sudoers
+        echo 'ada ALL=(ALL) NOPASSWD: ALL' | install -m 440 /dev/stdin /opt/sudo/a",
+    );
+    let rule = |user: &str| {
+        let line = format!(r#"path = "/opt/sudo/a"; line = "{user} ALL=(ALL) NOPASSWD: ALL""#);
+        resource("line", user, &format!(r#"{line}; meta {{ removed = "delete" }}"#))
+    };
+    let apply = |manifest: &str| {
+        node.machine.write("/root/site/site.hcl", manifest);
+        node.run(&["apply", "/root/site/site.hcl", "--allow-removals"])
+    };
+    let _ = apply(&(rule("ada") + &rule("bob"))).success();
+
+    let report = apply("").exits_with(3);
+
+    assert_contains(&report, "`/opt/sudo/a` may still give access");
+    let _ = node.machine.check("runuser -u ada -- sudo -n true").success();
+    let _ = node.machine.check("runuser -u bob -- sudo -n true").exits_with(1);
+}
+
+#[test]
 fn rollback_keeps_unusual_files_of_sshd_revoked() {
     let node = ServiceTestMachine::without_init_with("openssh-server sudo");
     node.machine.shell(&format!(

@@ -15,7 +15,7 @@ pub(crate) struct Departure {
     pub account: Option<Account>,
     /// The memberships that only this resource has declared, and that still exist.
     pub memberships: Vec<Membership>,
-    /// An attribute with which the resource has given access to a server.
+    /// Names what the resource has given access through: an attribute for a server, or a file.
     pub right: Option<String>,
     pub heir: Option<Heir>,
     /// True if the type has no way to delete the object.
@@ -105,7 +105,7 @@ pub(crate) fn decide(departure: &Departure) -> Fate {
             }
         }
         (None, _) if !should_go && let Some(right) = &departure.right => Fate::Stuck {
-            why: format!("it was there before, so its `{right}` may still give access"),
+            why: format!("it was there before, so {right} may still give access"),
             way_out: "end that with `ensure = \"absent\"`".to_owned(),
         },
         _ if !should_go => Fate::LeaveInPlace(None),

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use host_access::{Domain, PATH};
 use host_functions::Node;
 use host_functions::retire::Retirement;
-use runtime_model::catalog::{CatalogState, Claim, DIRECTORY_QUALIFIER, REST_QUALIFIER, Resource};
+use runtime_model::catalog::{
+    CatalogState, Claim, DIRECTORY_QUALIFIER, PERMISSIONS_QUALIFIER, REST_QUALIFIER, Resource,
+};
 use runtime_model::description::ABSENT;
 use runtime_model::description::CONFIGURATION_BLOCK;
 use runtime_model::description::Description;
@@ -124,7 +126,10 @@ impl<'r> Survey<'r> {
                 .is_some_and(|user| self.node.is_own_login(user.id))
                 .then_some(Account::OwnLogin),
             memberships: self.remaining_memberships(object, &properties, deleted),
-            right: description.and_then(|description| declared_right(description, object.recorded)),
+            right: description
+                .and_then(|description| declared_right(description, object.recorded))
+                .map(|attribute| format!("its `{attribute}`"))
+                .or_else(|| self.file_with_access(object, &properties)),
             heir: self.heir(object, &properties),
             is_permanent: description.is_some_and(|description| !description.can_delete())
                 || (object.claims.is_empty() && !commands::has_undo(removal)),
@@ -137,6 +142,17 @@ impl<'r> Survey<'r> {
             change: self.change_of_secret_file(object, &properties),
             ..Departure::default()
         }
+    }
+
+    /// Names the file whose content the resource has declared, if sudo or sshd read it from an unusual place.
+    fn file_with_access(&self, object: Undeclared<'_>, properties: &Properties) -> Option<String> {
+        let claim = own_claim(object.id, object.claims)?;
+        let has_content = claim.domain == PATH
+            && claim.qualifier != PERMISSIONS_QUALIFIER
+            && !properties.has_no_content()
+            && object.recorded.inputs.json()["ensure"] != ABSENT;
+        (has_content && self.node.lists_access_in_unusual_place(&claim.key.0))
+            .then(|| format!("`{}`", claim.key))
     }
 
     fn remaining_memberships(
