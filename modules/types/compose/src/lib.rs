@@ -497,16 +497,25 @@ impl Project {
         }
 
         // An undo starts the project without a look at its mounts.
-        if !are_files_trusted
-            || !are_members_safe
-            || model.is_some_and(|model| model.exposed_mount.is_some())
-            || (has_replicas && volumes.is_some())
-        {
-            log::warning(
-                "an undo cannot bring the earlier containers back; to go back, apply the earlier manifest",
-            );
+        let has_exposed_mount = model.is_some_and(|model| model.exposed_mount.is_some());
+        let obstacles = [
+            (
+                !are_files_trusted,
+                "their files are not this project's, or another user can change them",
+            ),
+            (
+                has_exposed_mount || !are_members_safe,
+                "another user can redirect a mount, or an image has a label of Compose",
+            ),
+            (has_replicas && volumes.is_some(), "replicas have anonymous volumes"),
+        ];
+        if let Some((_, cause)) = obstacles.iter().find(|(applies, _)| *applies) {
+            log::warning(&format!(
+                "an undo cannot bring the earlier containers back, because {cause}; to go back, apply the earlier manifest"
+            ));
             return Ok(());
         }
+
         let moved_tags = Self::keep_images_for_undo(model, members)?;
         let was_stopped = !members.iter().any(|member| member.status.starts_with("Up"));
         if was_stopped && removed.len() < members.len() {
