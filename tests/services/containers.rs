@@ -314,8 +314,15 @@ fn compose_takes_over_project_that_somebody_has_started() {
     assert!(!node.site("apply").exits_with(1).to_string().contains("half"));
     shell("rm /srv/app/.env");
 
-    for mounts in ["'.:/app'", "'./.env:/a', '${DATA:-/srv/planted}:/b:ro'"] {
-        let text = format!("services: {{ web: {{ volumes: [{mounts}] }} }}");
+    node.machine.write("/srv/parts/base.yaml", "services: { base: { image: '${IMAGE:-web}' } }");
+    let extends = "extends: { file: /srv/parts/base.yaml, service: base }";
+    for service in [
+        "volumes: ['.:/app']".to_owned(),
+        "volumes: ['./.env:/a', '${DATA:-/srv/planted}:/b:ro']".to_owned(),
+        format!("volumes: ['./.env:/a'], {extends}"),
+        format!("volumes: ['/srv/parts:/a'], {extends}"),
+    ] {
+        let text = format!("services: {{ web: {{ {service} }} }}");
         node.machine.write("/srv/app/open.yaml", text);
         assert_contains(
             &node.manifest("plan", &site(r#"overrides = ["/srv/app/open.yaml"]"#)),

@@ -45,13 +45,6 @@ pub fn read(path: &str) -> Result<String> {
 
 /// Fails if a container could edit the project, and so get any rights with the next run.
 pub fn refuse_writable_files(config: &Value, files: &[String]) -> Result<()> {
-    // Many applications mount their `.env`, which is harmless as long as the project takes no variable from it.
-    let mut files = files.to_vec();
-    let texts: Vec<_> = files.iter().map(|path| read(path)).collect::<Result<_>>()?;
-    if texts.iter().any(|text| text.contains('$')) {
-        files.push(format!("{}/.env", directory_of(&files[0])));
-    }
-
     for service in children(&config["services"]) {
         let mounts = children(&service["volumes"]);
         let has_node = service["privileged"] == true
@@ -80,12 +73,15 @@ pub fn refuse_writable_files(config: &Value, files: &[String]) -> Result<()> {
 }
 
 /// Declares the files of a project, and all files that these include. Whoever can change one of them can start any container.
-pub fn declare_all(files: &[String]) -> Result<()> {
+///
+/// Returns their paths. Many applications mount their `.env`, so that file counts only if the project uses a variable.
+pub fn declare_all(files: &[String]) -> Result<Vec<String>> {
     let usage = trusted();
     // The paths in an override are relative to the first file.
     let mut unread: Vec<_> =
         files.iter().map(|file| (file.clone(), directory_of(&files[0]).to_owned())).collect();
     let mut visited = BTreeSet::new();
+    let mut has_variable = false;
     while let Some((file, base)) = unread.pop() {
         if !visited.insert((file.clone(), base.clone())) {
             continue;
@@ -100,6 +96,7 @@ pub fn declare_all(files: &[String]) -> Result<()> {
         [&file, &absolute(".env")].into_iter().try_for_each(|path| declare(path, &usage))?;
         // Compose itself reports a missing file.
         let text = read(&file)?.replace("!override", "").replace("!reset", "");
+        has_variable |= text.contains('$');
         let documents: Vec<Value> = serde_saphyr::from_str_multiple(&text).map_err(|error| {
             Error::NotReady(format!(
                 "`{file}` is not valid YAML, in line {}",
@@ -146,7 +143,12 @@ pub fn declare_all(files: &[String]) -> Result<()> {
         variables.iter().try_for_each(|path| declare(path, &usage))?;
         unread.extend(included);
     }
-    Ok(())
+
+    let (mut paths, directories): (Vec<_>, Vec<_>) = visited.into_iter().unzip();
+    if has_variable {
+        paths.extend(directories.iter().map(|directory| format!("{directory}/.env")));
+    }
+    Ok(paths)
 }
 
 /// Returns the paths of the node that containers and builds get, from the output of `docker compose config`.

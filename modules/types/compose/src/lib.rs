@@ -314,7 +314,7 @@ impl Project {
     /// Reads the project. Fails if one of its files is wrong, or if another user can change one.
     fn model(&self, members: &[Member]) -> Result<Model> {
         let files = self.files(members)?;
-        inputs::declare_all(&files)?;
+        let read_files = inputs::declare_all(&files)?;
         let call = DOCKER.with(self.arguments(&files, &["config", "--format=json"])).offline();
         let finished = match call.try_query() {
             Ok(finished) if finished.status == Status::Exited(0) => finished,
@@ -345,7 +345,7 @@ impl Project {
         let mut config: Value = serde_json::from_slice(&finished.stdout)
             .map_err(|_| Error::new("`docker compose config` prints no JSON"))?;
         inputs::mounted_paths(&config).try_for_each(|path| declare(path, &PathUse::Data))?;
-        inputs::refuse_writable_files(&config, &files)?;
+        inputs::refuse_writable_files(&config, &read_files)?;
         let exposed_mount =
             inputs::mounted_paths(&config).find(|path| can_be_redirected(path)).map(str::to_owned);
         Ok(Model { files, exposed_mount, services: config["services"].take() })
