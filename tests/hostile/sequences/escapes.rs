@@ -270,6 +270,28 @@ fn link_of_container_is_not_followed() {
 }
 
 #[test]
+fn link_of_container_that_starts_in_the_run_is_not_followed() {
+    let world = World::of(&case(Mounts::Writable, []));
+    world.machine.write(POLICY, OPEN_POLICY);
+    world.machine.shell("mkdir -p /srv/late /srv/real; ln -s real /srv/harmless");
+    let start = "docker run -d --name late --stop-timeout 0 -v /srv/late:/d localhost/web:1 \
+                 && docker exec late busybox ln -s /data/0/private /d/link";
+    let manifest = [
+        resource("file", "early", r#"path = "/srv/harmless/a"; content = "a""#),
+        resource(
+            "exec",
+            "start",
+            &format!("shell = \"{start}\"; always = true; meta {{ require = [file.early] }}"),
+        ),
+        file("copy", r#"node_source = "/srv/late/link/key"; meta { require = [exec.start] }"#),
+    ];
+
+    let report = world.apply(&manifest.concat(), "").exits_with(1);
+
+    assert_contains(&report, "leads out of `/srv/late`");
+}
+
+#[test]
 fn undo_steps_of_module_cannot_hold_up_rollback() {
     let case = case(Mounts::None, change_with_undo(&post("silent", ""), 5));
     let world = World::of(&case);

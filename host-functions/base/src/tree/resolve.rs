@@ -14,6 +14,7 @@ use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{Dir, FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 
+use super::identity::StatFingerprint;
 use super::root::Root;
 use super::untrusted_links::UntrustedLink;
 use crate::error::HostCallError;
@@ -308,7 +309,8 @@ impl<'r> Walk<'r> {
                 if !self.follows_users {
                     self.check_link_owner(directory, fd.as_fd(), stat.st_uid, &next)?;
                 }
-                self.untrusted.extend(self.root.untrusted_links().find(&next)?);
+                let link = StatFingerprint::of(&stat);
+                self.untrusted.extend(self.root.untrusted_links().find(&next, link)?);
                 let target = rustix::fs::readlinkat(&fd, "", Vec::new())
                     .map_err(|errno| self.failed(errno))?;
                 self.follow(target.as_bytes())?;

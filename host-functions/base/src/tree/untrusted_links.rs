@@ -2,14 +2,14 @@
 //!
 //! Such a link is followed only if it stays in its place. A place outlasts its container, as the links do.
 
-use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{OnceLock, PoisonError, RwLock};
 use std::{fmt, io};
 
 use host_access::split;
 use host_access::text::escape_bytes;
 
+use super::identity::StatFingerprint;
 use crate::error::HostCallError;
 
 /// Whoever can write one of these directories is root anyway, and the system needs their links.
@@ -40,7 +40,8 @@ pub struct UntrustedLinks {
     places: RwLock<BTreeSet<String>>,
     save: OnceLock<SavePlaces>,
     find: OnceLock<FindDirectories>,
-    has_searched: AtomicBool,
+    /// The links that existed before a search. A container may start at any time, so an earlier search says nothing.
+    searched_links: RwLock<BTreeMap<Vec<u8>, StatFingerprint>>,
 }
 
 /// A link that may lead only to certain paths.
@@ -71,9 +72,7 @@ impl UntrustedLinks {
 
     /// Adds the directories that the existing containers may write.
     pub fn search(&self) -> Result<(), HostCallError> {
-        self.add_directories(self.find.get().map_or(Ok(Vec::new()), |find| find())?)?;
-        self.has_searched.store(true, Ordering::Relaxed);
-        Ok(())
+        self.add_directories(self.find.get().map_or(Ok(Vec::new()), |find| find())?)
     }
 
     /// Records directories durably. Call it before the container or program starts.
@@ -104,23 +103,33 @@ impl UntrustedLinks {
         Ok(())
     }
 
-    /// Returns the innermost recorded directory above `path`.
+    /// Asks the engines, and returns the innermost recorded directory above `path`.
     pub fn directory_above(&self, path: &[u8]) -> Result<Option<Vec<u8>>, HostCallError> {
-        let upwards = std::iter::successors(split(path), |(directory, _)| split(directory));
-        let directories: Vec<&[u8]> =
-            upwards.map(|(directory, _)| directory).filter(|path| !is_of_system(path)).collect();
-        if !directories.is_empty() && !self.has_searched.load(Ordering::Relaxed) {
+        if directories_above(path).next().is_some() {
             self.search()?;
         }
-
-        let places = self.places.read().unwrap_or_else(PoisonError::into_inner);
-        let is_untrusted = |path: &&[u8]| is_named_volume(path) || places.contains(&tree(path));
-        Ok(directories.into_iter().find(is_untrusted).map(<[u8]>::to_vec))
+        Ok(self.recorded_directory_above(path))
     }
 
-    /// Returns the limit of the link at `path`, or `None` if the link may lead anywhere.
-    pub(super) fn find(&self, path: &[u8]) -> Result<Option<UntrustedLink>, HostCallError> {
-        let directory = self.directory_above(path)?;
+    fn recorded_directory_above(&self, path: &[u8]) -> Option<Vec<u8>> {
+        let places = self.places.read().unwrap_or_else(PoisonError::into_inner);
+        let is_untrusted = |path: &&[u8]| is_named_volume(path) || places.contains(&tree(path));
+        directories_above(path).find(is_untrusted).map(<[u8]>::to_vec)
+    }
+
+    /// Returns the limit of the `link` at `path`, or `None` if the link may lead anywhere. Asks the engines once for each link.
+    pub(super) fn find(
+        &self,
+        path: &[u8],
+        link: StatFingerprint,
+    ) -> Result<Option<UntrustedLink>, HostCallError> {
+        let searched = &self.searched_links;
+        if searched.read().unwrap_or_else(PoisonError::into_inner).get(path) != Some(&link) {
+            self.directory_above(path)?;
+            searched.write().unwrap_or_else(PoisonError::into_inner).insert(path.to_vec(), link);
+        }
+
+        let directory = self.recorded_directory_above(path);
         let places = self.places.read().unwrap_or_else(PoisonError::into_inner);
         if places.contains(&escape_bytes(path)) {
             return Ok(Some(UntrustedLink { path: path.to_vec(), directory: None }));
@@ -156,6 +165,12 @@ impl fmt::Debug for UntrustedLinks {
     }
 }
 
+/// Returns the directories above `path` that a container may write without being root, the innermost first.
+fn directories_above(path: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let upwards = std::iter::successors(split(path), |(directory, _)| split(directory));
+    upwards.map(|(directory, _)| directory).filter(|directory| !is_of_system(directory))
+}
+
 fn tree(directory: &[u8]) -> String {
     escape_bytes(directory) + "/**"
 }
@@ -178,6 +193,28 @@ fn is_named_volume(directory: &[u8]) -> bool {
 mod tests {
     use super::*;
 
+    /// Stands for the state of a link.
+    fn state_of(path: &str) -> StatFingerprint {
+        StatFingerprint::of(&rustix::fs::stat(path).unwrap())
+    }
+
+    #[test]
+    fn each_new_link_gets_a_new_search() {
+        let links = UntrustedLinks::default();
+        let mounts = std::sync::Arc::new(RwLock::new(Vec::new()));
+        let listed = std::sync::Arc::clone(&mounts);
+        links.search_with(Box::new(move || Ok(listed.read().unwrap().clone())));
+        let [old, new] = ["/usr", "/dev/null"].map(state_of);
+        assert!(links.find(b"/srv/a/link", old).unwrap().is_none());
+
+        mounts.write().unwrap().push(b"/srv/a".to_vec());
+        assert!(links.find(b"/srv/a/link", old).unwrap().is_none());
+        assert!(links.find(b"/srv/a/link", new).unwrap().is_some());
+
+        mounts.write().unwrap().push(b"/srv/b".to_vec());
+        assert!(links.find(b"/srv/b/link", new).unwrap().is_some());
+    }
+
     #[test]
     fn link_stays_in_its_innermost_place() {
         let links = UntrustedLinks::default();
@@ -196,7 +233,7 @@ mod tests {
             ("/etc/os-release", "/usr/lib/os-release", true),
             ("/data/docker/volumes/shop/_data/a/link", "/etc", false),
         ] {
-            let limit = links.find(link.as_bytes()).unwrap();
+            let limit = links.find(link.as_bytes(), state_of("/")).unwrap();
             let is_allowed = limit.is_none_or(|limit| limit.check(end.as_bytes()).is_ok());
             assert_eq!(is_allowed, is_followed, "{link} to {end}");
         }
@@ -206,7 +243,7 @@ mod tests {
     fn failed_search_is_no_answer() {
         let links = UntrustedLinks::default();
         links.search_with(Box::new(|| Err(HostCallError::Deadline)));
-        assert!(links.find(b"/srv/app/link").is_err());
-        assert!(links.find(b"/etc/localtime").unwrap().is_none());
+        assert!(links.find(b"/srv/app/link", state_of("/")).is_err());
+        assert!(links.find(b"/etc/localtime", state_of("/")).unwrap().is_none());
     }
 }
