@@ -158,7 +158,7 @@ impl HostContext {
         kind: FileKind,
         stat: &Stat,
     ) -> Result<(), HostCallError> {
-        if kind != FileKind::File || stat.st_nlink < 2 {
+        if kind == FileKind::Directory || stat.st_nlink < 2 {
             return Ok(());
         }
         let grant = &self.permissions().grant;
