@@ -13,6 +13,7 @@ pub(crate) mod attributes;
 mod backups;
 mod copies;
 mod copy;
+mod denied_links;
 pub mod diff;
 mod directory;
 mod host;
@@ -36,6 +37,7 @@ mod undo;
 #[cfg(test)]
 mod root_tests;
 
+pub use denied_links::DeniedLink;
 pub(crate) use host_base::files::denied_objects::DeniedObjects;
 pub use host_base::files::object::{
     ContentName, Detail, FileContent, FileHandle, FileKind, Observation, Obstacles,

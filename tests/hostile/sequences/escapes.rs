@@ -292,6 +292,31 @@ fn link_of_container_that_starts_in_the_run_is_not_followed() {
 }
 
 #[test]
+fn denied_path_behind_link_is_refused_or_named() {
+    let world = World::without_module();
+    world.machine.shell(
+        "cd /data/0/app; mkdir -p rel/1; touch rel/1/env; ln -s rel/1 current; ln -s rel/1 hers; chown -h mallory hers",
+    );
+    let policy = world.machine.read(POLICY);
+
+    for (patterns, code, is_named) in [
+        (r#""/data/0/app/current/env""#, 4, true),
+        (r#""/data/0/app/current/**""#, 4, true),
+        (r#""/data/0/app/hers/env""#, 0, true),
+        (r#""/data/*/app/current/env""#, 0, true),
+        (r#""/data/0/app/current/env", "/data/0/app/rel/*/env""#, 0, false),
+        (r#""/lib/secret", "/var/run/secret", "/data/0/app/c*""#, 0, false),
+    ] {
+        world.machine.write(POLICY, format!("{policy}deny {{ files = [{patterns}] }}"));
+
+        let report = world.apply(&file("new", r#"content = "a""#), "").exits_with(code);
+
+        let advice = "deny the real path too, such as `/data/0/app/rel/1/";
+        assert_eq!(report.to_string().contains(advice), is_named, "{patterns}: {report}");
+    }
+}
+
+#[test]
 fn undo_steps_of_module_cannot_hold_up_rollback() {
     let case = case(Mounts::None, change_with_undo(&post("silent", ""), 5));
     let world = World::of(&case);

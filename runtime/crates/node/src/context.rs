@@ -128,7 +128,10 @@ impl RunContext {
 
     pub(crate) fn admit(&self, bundle: Bundle) -> Result<AdmittedBundle, NodeError> {
         let cache = |owner: &OwnerName| CacheFile::Compiled.read(&self.location, owner);
-        Ok(admission::admit(bundle, &self.policy, &self.engine, self.node.facts(), &cache)?)
+        let mut admitted =
+            admission::admit(bundle, &self.policy, &self.engine, self.node.facts(), &cache)?;
+        admitted.notes.extend(admission::denied_links::check(&admitted, &self.node)?);
+        Ok(admitted)
     }
 }
 

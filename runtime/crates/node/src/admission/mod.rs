@@ -5,6 +5,7 @@
 //! an error. Admission changes nothing, and does not look at the managed objects.
 
 mod deferred;
+pub(crate) mod denied_links;
 mod error;
 mod modules;
 mod orders;
