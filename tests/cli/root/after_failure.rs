@@ -85,3 +85,25 @@ fn removal_takes_only_edits_of_copied_files_for_changes() {
     let _ = apply("/etc/four").exits_with(3);
     assert_eq!(node.read("root/etc/three/index.html"), "edit");
 }
+
+#[test]
+#[ignore = "needs root"]
+fn edit_that_never_ran_leaves_no_old_object_behind() {
+    let node = compiled(PAGE);
+    node.write("root/srv/shared", "");
+    let apply_block = |name: &str, more: &str, others: &str| {
+        let attributes = format!("path = \"/srv/shared\"\nname = \"{name}\"\ncontent = \"x\"");
+        let meta = format!("meta {{\nremoved = \"delete\"\n{more}\n}}");
+        compile(&node, &format!("resource \"block\" \"a\" {{\n{attributes}\n{meta}\n}}\n{others}"));
+        apply(&node)
+    };
+    let failing = PAGE.replace("/srv/", "/missing/");
+    apply_block("one", "", "").success();
+    apply_block("two", "", &failing).exits_with(1);
+    apply_block("three", "require = [file.page]", &failing).exits_with(1);
+    node.run(&["undo"]).success();
+
+    apply_block("three", "", "").success();
+
+    assert_eq!(node.read("root/srv/shared"), "# BEGIN three\nx\n# END three\n");
+}

@@ -25,7 +25,6 @@ use std::time::{Duration, Instant};
 use host_access::{Domain, PATH};
 use host_functions::retire::Retirement;
 use host_functions::retire::unit_at;
-use runtime_engine::on_large_stack;
 use runtime_model::catalog::{Catalog, CatalogModule, Claim, RESOURCE_DOMAIN, Resource};
 use runtime_model::description::ABSENT;
 use runtime_model::error::ErrorKind;
@@ -43,7 +42,8 @@ use self::gather::{Survey, Undeclared};
 use self::history::RunTimes;
 use self::history::{ClaimsOf, claims_by_holder, last_apply, own_claim};
 use self::old_objects::{
-    dropped_parts, heirs, moved_resources, renames_left_to_rules, with_real_paths,
+    dropped_parts, heirs, match_claims_to_records, moved_resources, renames_left_to_rules,
+    with_real_paths,
 };
 pub(crate) use self::order::{is_nested, may_share_objects};
 pub(crate) use self::secrets::SecretSources;
@@ -184,18 +184,9 @@ impl Planner<'_> {
             (!unresolved.contains_key(id)).then(|| modules.module.module.clone())
         });
 
-        for (id, record) in &recorded {
-            // A replacement that was refused, or has failed, leaves the claims of the new object with
-            // the record of the old one.
-            if let Some((AdmittedModule { module, .. }, held)) =
-                admitted.modules.get(&id.type_name).zip(own.get_mut(id))
-                && module.description().selectors.can_replace()
-                && let Ok(validated) = on_large_stack(|| module.validate(&record.inputs.json()))
-                && !validated.footprint.claims.iter().all(|claim| held.contains(claim))
-            {
-                *held = with_real_paths(&context.node, &validated.footprint.claims);
-            }
-        }
+        match_claims_to_records(admitted, &context.node, &recorded, &mut own, |id| {
+            Some(self.modules(id).ok()?.module)
+        });
 
         let mut kept = separate_old_objects(
             admitted,

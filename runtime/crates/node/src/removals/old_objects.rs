@@ -20,10 +20,60 @@ use runtime_state::journal::{Removal, ResourceRecord};
 use runtime_state::{DroppedPart, StateView};
 use serde_json::Value as Json;
 
-use crate::admission::AdmittedBundle;
+use crate::admission::{AdmittedBundle, AdmittedModule};
 use crate::error::NodeError;
 use crate::removals::history::{ClaimsOf, own_claim};
-use crate::resolve::{ListedPart, RealDirectories, attribute_with_parts, listed_parts};
+use crate::resolve::{
+    ListedPart, RealDirectories, attribute_with_parts, drop_exclusions, listed_parts,
+};
+
+/// Gives each record the claims of its own object. A run takes the claims of a new object before the resource's turn. If
+/// that turn has not come, or a replacement has failed, the record still describes the old object.
+pub(crate) fn match_claims_to_records<'m>(
+    admitted: &AdmittedBundle,
+    node: &Node,
+    recorded: &BTreeMap<ResourceId, ResourceRecord>,
+    own: &mut ClaimsOf,
+    module: impl Fn(&ResourceId) -> Option<&'m AdmittedModule>,
+) {
+    let is_as_recorded = |resource: &&Resource| {
+        recorded.get(&resource.id).map(|record| &record.inputs) == resource.state.desired()
+    };
+    let unedited = admitted.catalog.resources.iter().filter(is_as_recorded);
+    let unedited: BTreeSet<&ResourceId> = unedited.map(|resource| &resource.id).collect();
+
+    for (id, record) in recorded {
+        let Some(held) = own.get_mut(id) else { continue };
+        let Some(AdmittedModule { module, grant, .. }) = module(id) else { continue };
+        let can_replace = module.description().selectors.can_replace();
+        if !can_replace && (unedited.contains(id) || !grant.builtin) {
+            continue;
+        }
+
+        // The claims of a dropped part have left on purpose.
+        let inputs = record.inputs.json();
+        if !can_replace && attribute_with_parts(module, &inputs).is_some() {
+            continue;
+        }
+
+        let Ok(validated) = on_large_stack(|| module.validate(&inputs)) else { continue };
+        let mut declared = validated.footprint.claims;
+        drop_exclusions(&mut declared);
+        let claims = with_real_paths(node, &declared);
+
+        if declared.iter().all(|claim| held.contains(claim)) {
+            // An undo has added the record's part of a file to the part that a later run has claimed.
+            let is_other_part = |held: &Claim| {
+                held.is_on_part_of_file()
+                    && !claims.contains(held)
+                    && claims.iter().any(|claim| claim.key == held.key)
+            };
+            held.retain(|held| can_replace || !is_other_part(held));
+        } else if can_replace || held.iter().any(|claim| !claims.contains(claim)) {
+            *held = claims;
+        }
+    }
+}
 
 /// Returns the resources that name another object than in the last run. Each has a new address for
 /// the old object: `file.site["/srv/old"]`.
