@@ -911,6 +911,9 @@ mod root {
         agent.write("infra/site.hcl", named("site") + &role);
         commit("infra", r#"rm -r www; echo '{"roles":{}}' > runtime.lock"#);
         agent.assert_keeps("one", 74, "does not pin");
+        let _ = agent.typed("fetch infra/site.hcl").success();
+        commit("infra", "rm -r .runtime");
+        agent.assert_keeps("one", 74, "from a path of the node");
 
         // Nothing listens at these addresses, so a request would fail with another message.
         let module = "module \"a\" { source = \"oci://127.0.0.1:1/a:1\" }\n";

@@ -103,6 +103,12 @@ pub fn fetch(
         let known = pins.choose(lock.roles.get(&repository.source()).cloned()).map_err(failed)?;
 
         let is_new = known.is_none() || lock.check(repository, &files).is_err();
+        // An earlier commit may have written that repository, and git would read its links and settings as root.
+        if is_new && pins == Pins::Keep && repository.is_local() {
+            let reason = "the agent copies no role from a path of the node; use `https` or `ssh`";
+            return Err(failed(reason.to_owned()));
+        }
+
         let (locked, left_out) = match known {
             Some(locked) if !is_new => (locked, Vec::new()),
             known => {

@@ -70,6 +70,12 @@ impl Repository {
         Ok(Some((Self { url: url.to_owned(), reference }, directory.to_owned())))
     }
 
+    /// Returns true if git takes the address for a path of this computer.
+    pub fn is_local(&self) -> bool {
+        let before_colon = self.url.split(':').next().unwrap_or_default();
+        before_colon.contains('/') || before_colon.eq_ignore_ascii_case("file")
+    }
+
     /// Returns true if both addresses differ only in their last name, so that one owner has both
     /// repositories.
     pub fn has_same_owner(&self, other: &Self) -> bool {
@@ -229,6 +235,20 @@ mod tests {
             "git::./roles",
         ] {
             assert!(Repository::parse(invalid).is_err(), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn only_paths_are_local() {
+        for (url, is_local) in [
+            ("file:///srv/r", true),
+            ("/srv/r", true),
+            ("srv/a:b", true),
+            ("https://a.org/r", false),
+            ("git@a.org:b/r", false),
+        ] {
+            let repository = Repository { url: url.to_owned(), reference: None };
+            assert_eq!(repository.is_local(), is_local, "{url}");
         }
     }
 
