@@ -97,6 +97,11 @@ impl HostContext {
         }
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let now = resolved.stat()?;
+        // The engine names a mount by its path, which will no longer lead to what the container has written.
+        if now.as_ref().is_some_and(|stat| matches!(FileKind::of(stat), Ok(FileKind::Symlink))) {
+            self.node().root().untrusted_links().directory_above(&real)?;
+        }
+
         let attributes = match now
             .as_ref()
             .map(|stat| FileKind::of(stat).map(|kind| (kind, stat)))

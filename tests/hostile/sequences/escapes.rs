@@ -292,6 +292,23 @@ fn link_of_container_that_starts_in_the_run_is_not_followed() {
 }
 
 #[test]
+fn link_of_container_in_earlier_release_is_not_followed() {
+    let world = World::of(&case(Mounts::Writable, []));
+    world.machine.write(POLICY, OPEN_POLICY);
+    world.machine.shell(
+        "mkdir -p /srv/shop/7 /srv/shop/8; ln -s 7 /srv/shop/current
+        docker run -d --name shop --stop-timeout 0 -v /srv/shop/current:/d localhost/web:1
+        docker exec shop busybox ln -s /data/0/private/key /d/settings",
+    );
+    let switch = r#"path = "/srv/shop/current"; ensure = "symlink"; target = "8""#;
+    let _ = world.apply(&resource("file", "current", switch), "").success();
+
+    let report = world.apply(&file("copy", r#"node_source = "/srv/shop/7/settings""#), "");
+
+    assert_contains(&report.exits_with(1), "leads out of `/srv/shop/7`");
+}
+
+#[test]
 fn denied_path_behind_link_is_refused_or_named() {
     let world = World::without_module();
     world.machine.shell(
