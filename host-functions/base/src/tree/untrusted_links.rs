@@ -180,7 +180,7 @@ fn is_of_system(directory: &[u8]) -> bool {
         directory == top.as_bytes() || host_access::is_beneath(directory, top.as_bytes())
     };
     SYSTEM_DIRECTORIES.iter().any(|own| own.as_bytes() == directory)
-        || SYSTEM_TREES.iter().any(is_within)
+        || (SYSTEM_TREES.iter().any(is_within) && !is_within(&"/dev/shm"))
 }
 
 /// Both engines keep a volume in `…/volumes/NAME/_data`, wherever their storage is.
@@ -219,7 +219,7 @@ mod tests {
     fn link_stays_in_its_innermost_place() {
         let links = UntrustedLinks::default();
         links.search_with(Box::new(|| Ok(vec![b"/srv/app/out".to_vec(), b"/etc".to_vec()])));
-        links.add_directories([b"/srv/app".to_vec()]).unwrap();
+        links.add_directories([b"/srv/app".to_vec(), b"/dev/shm/app".to_vec()]).unwrap();
         links.add_link(b"/srv/own").unwrap();
 
         for (link, end, is_followed) in [
@@ -229,6 +229,7 @@ mod tests {
             ("/srv/app/conf", "/srv/apple", false),
             ("/srv/app/out/report", "/srv/app/settings", false),
             ("/srv/app", "/mnt/app", true),
+            ("/dev/shm/app/link", "/etc", false),
             ("/srv/own", "/srv/other", false),
             ("/etc/os-release", "/usr/lib/os-release", true),
             ("/data/docker/volumes/shop/_data/a/link", "/etc", false),
