@@ -22,6 +22,16 @@ pub struct DeniedLink {
     pub is_followed: bool,
 }
 
+/// Returns true if `pattern` matches all that the pattern with the text `other` does.
+fn covers(pattern: &PathPattern, other: &str) -> bool {
+    // No pattern spells out a control character, so only a wildcard matches these names.
+    let depth = pattern.as_str().split('/').count();
+    let [shallow, deep] = [1, depth].map(|count| vec!["\x01"; count].join("/"));
+    [shallow, deep]
+        .iter()
+        .all(|names| pattern.matches(other.replace("**", names).replace('*', "\x01").as_bytes()))
+}
+
 impl Node {
     /// Returns the first link that `pattern` names, unless another pattern of `deny` covers its destination. A link
     /// that only a wildcard matches is itself the denied object, and does not count.
@@ -41,7 +51,7 @@ impl Node {
                 } else if !part.contains('*') {
                     let link = self.denied_link(&path, &parts[..index], &parts[index + 1..]);
                     let is_covered = |real: &String| {
-                        deny.iter().any(|other| other != pattern && other.matches(real.as_bytes()))
+                        deny.iter().any(|other| other != pattern && covers(other, real))
                     };
                     if !link.real_pattern.as_ref().is_some_and(is_covered) {
                         return Some(link);

@@ -319,6 +319,8 @@ fn denied_path_behind_link_is_refused_or_named() {
     for (patterns, code, is_named) in [
         (r#""/data/0/app/current/env""#, 4, true),
         (r#""/data/0/app/current/**""#, 4, true),
+        (r#""/data/0/app/current/**", "/data/0/app/rel/*/*""#, 4, true),
+        (r#""/data/0/app/current/**", "/data/0/app/rel/**""#, 0, false),
         (r#""/data/0/app/hers/env""#, 0, true),
         (r#""/data/*/app/current/env""#, 0, true),
         (r#""/data/0/app/current/env", "/data/0/app/rel/*/env""#, 0, false),
