@@ -114,6 +114,19 @@ fn renamed_resource_keeps_its_object() {
 }
 
 #[test]
+fn file_that_may_replace_a_directory_is_deleted() {
+    let node = InProcessNode::new();
+    let others = [file("b", ""), file("c", "")].concat();
+    node.compile("site", &manifest(&[file("a", "content = \"a\"\nforce = true"), others.clone()]));
+    let _ = node.apply("site");
+
+    node.compile("site", &manifest(&[others]));
+    let report = node.apply("site");
+
+    assert!(!node.rooted("/srv/a").exists(), "{report:?}");
+}
+
+#[test]
 fn many_removals_need_confirmation() {
     let node = InProcessNode::new();
     node.compile("site", &manifest(&[file("a", ""), file("b", ""), file("c", "")]));

@@ -809,10 +809,11 @@ pub(crate) fn renamed_records(
 
 /// Returns a claim of the kind that names the object, but on something that the deletion does not
 /// cover, such as the destination of a link. Backups (`PATH.~1~`) stay, so their claims do not
-/// count.
+/// count. Nor does `PATH/**`, which has only let the resource replace a directory.
 fn uncovered_claim<'c>(id: &ResourceId, held: &'c [Claim], deleted: &[Claim]) -> Option<&'c Claim> {
     let own = own_claim(id, deleted)?;
     let backup = [own.key.0.as_slice(), b".~"].concat();
+    let beneath = [own.key.0.as_slice(), b"/**"].concat();
     // Of a file that the resource had to itself, only the declared keys go.
     let is_covered = |claim: &Claim| {
         deleted.iter().any(|other| {
@@ -822,7 +823,8 @@ fn uncovered_claim<'c>(id: &ResourceId, held: &'c [Claim], deleted: &[Claim]) ->
         })
     };
     held.iter().find(|claim| {
-        claim.domain == own.domain && !claim.key.0.starts_with(&backup) && !is_covered(claim)
+        let stays = claim.key.0.starts_with(&backup) || claim.key.0 == beneath;
+        claim.domain == own.domain && !stays && !is_covered(claim)
     })
 }
 
