@@ -13,6 +13,31 @@ fn mallory(node: &ServiceTestMachine, script: &str) -> String {
 }
 
 #[test]
+fn link_redirects_no_program_of_root() {
+    let node = with_mallory(ServiceTestMachine::without_init_with("git"));
+    node.machine.shell(
+        "install -d -m 1777 /srv/other; cd /srv/other; git init -q
+        git -c user.name=a -c user.email=a@b commit -q --allow-empty -m a",
+    );
+    mallory(&node, "ln -s /srv/other /srv/site/link");
+    let touch = |user: &str| {
+        let place = r#"directory = "/srv/site/link"; always = true"#;
+        resource("exec", "a", &format!(r#"shell = "touch {user}"; user = "{user}"; {place}"#))
+    };
+    let checkout = resource("git", "a", r#"path = "/srv/checkout"; url = "/srv/site/link""#);
+
+    for manifest in [touch("root"), checkout] {
+        assert_contains(
+            &node.manifest("apply", &manifest).exits_with(1),
+            "belongs to neither root",
+        );
+    }
+    let _ = node.manifest("apply", &touch("mallory")).success();
+
+    assert_eq!(node.machine.shell("ls /srv/other; test ! -e /srv/checkout"), "mallory\n");
+}
+
+#[test]
 fn new_owner_clears_set_id_bits() {
     let node = with_mallory(ServiceTestMachine::without_init());
     node.machine.shell("cp /usr/bin/id /root/site/id");

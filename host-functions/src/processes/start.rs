@@ -302,8 +302,13 @@ impl HostContext {
                 .map_err(|_| HostCallError::invalid("a path is not UTF-8"))
         };
         let root = self.node().root();
+        let user = command.user.unwrap_or(self.node().run_as().0);
         if let Some(directory) = &command.directory {
             resolve::destination_for_program(root, directory.as_bytes())?;
+            // No other user may choose where root works.
+            if user == 0 {
+                resolve::open_directory(root, directory.as_bytes())?;
+            }
         }
         let resolved = |text: &GuestText| self.resolve_text(text).map(SensitiveBytes::new);
         // The host has checked plain texts already.
@@ -317,7 +322,6 @@ impl HostContext {
             command.environment.iter().map(|(name, value)| Ok((name.clone(), without_nul(value)?)));
         let proxy = host_base::rehearsal::proxy_variables(false).into_iter();
         let proxy = proxy.map(|(name, value)| Ok((name.to_owned(), value.into())));
-        let user = command.user.unwrap_or(self.node().run_as().0);
         let login =
             command.login_variables.then(|| login_variables(self.node(), user)).transpose()?;
         let is_unset =

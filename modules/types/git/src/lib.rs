@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use runtime_sdk::processes::{Server, Status, server_of_url};
 use runtime_sdk::simple::*;
+use runtime_sdk::unstable::tools::{PathUse, declare_path};
 use runtime_sdk::{Facilities, Output};
 
 /// No hook runs, nothing asks, and nothing goes on in the background.
@@ -107,8 +108,21 @@ impl Checkout {
         self.optional(&["rev-parse", "--verify", "--quiet", "HEAD"])
     }
 
+    /// Fails if the link of another user could make root check out a private repository of the node.
+    fn refuse_link_of_other_user(&self) -> Result<()> {
+        let path = self.url.strip_prefix("file://").unwrap_or(&self.url);
+        if self.user != "root" || !path.starts_with('/') {
+            return Ok(());
+        }
+        let names = path.split('/').filter(|name| !matches!(*name, "" | "."));
+        let directory: String = names.chain([".git"]).flat_map(|name| ["/", name]).collect();
+        declare_path(&directory, &PathUse::Data)
+            .map_err(|error| Error::of_host("use the repository", &error))
+    }
+
     /// Asks the repository for the revision. Returns the name to fetch, and the id of its commit.
     fn resolve(&self) -> Result<(String, String)> {
+        self.refuse_link_of_other_user()?;
         let revision = &self.revision;
         if is_commit_id(revision) {
             return Ok((revision.clone(), revision.clone()));
