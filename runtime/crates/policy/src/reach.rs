@@ -39,8 +39,6 @@ const CONTAINERS_ARE_OPEN: &str = "its containers can send data to any server, h
 const MANIFESTS_SHARE_PATHS: &str =
     "each manifest may get the secrets that others write to these paths";
 
-const QUERIES_READ_ALL: &str = "its queries read any file without a secret";
-
 /// The most that the rights of a module allow.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reach {
@@ -100,7 +98,7 @@ impl Reach {
                     .remarks
                     .iter()
                     .copied()
-                    .filter(|remark| ![QUERIES_READ_ALL, MANIFESTS_SHARE_PATHS].contains(remark))
+                    .filter(|remark| *remark != MANIFESTS_SHARE_PATHS)
                     .collect(),
                 ..of_others
             }
@@ -161,10 +159,6 @@ impl Reach {
             (
                 is_confined && changed_names(objects, Domain::Container).next().is_some(),
                 CONTAINERS_ARE_OPEN,
-            ),
-            (
-                is_confined && grant.builtin && commands(objects, "query").next().is_some(),
-                QUERIES_READ_ALL,
             ),
         ];
 
@@ -228,7 +222,8 @@ fn unconfined_users(grant: &Grant) -> BTreeSet<String> {
         commands(objects, CONNECT).any(|server| !server.program().as_str().starts_with(TCP));
     let runs = commands(objects, "run")
         .filter(|command| grant.builtin || has_socket || command.inputs().unconfined);
-    let queries = commands(objects, "query").filter(|_| has_socket);
+    // The sandbox of a built-in type shows nearly the whole node, also the private keys of its user.
+    let queries = commands(objects, "query").filter(|_| has_socket || grant.builtin);
 
     let mut users = BTreeSet::new();
     for command in runs.chain(commands(objects, "check")).chain(queries) {
@@ -394,6 +389,7 @@ mod tests {
         );
         for (blocks, rules) in [
             ("processes { run = [[\"/usr/bin/make\"]] }", ""),
+            ("processes { query = [[\"/usr/bin/grep\", \"**\"]] }", ""),
             ("systemd { verbs = [\"daemon-reload\"] }", ""),
             ("files {\nwrite = [\"/srv/app/**\"]\ncode = true\n}", ""),
             (writes, "health { run = [[\"/bin/sh\", \"/srv/app/check\"]] }"),
