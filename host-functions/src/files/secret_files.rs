@@ -77,7 +77,7 @@ impl HostContext {
 
     /// Returns true if the secret at `path` is that of another manifest, and this one has no grant for it. With `code`,
     /// this manifest is root anyway.
-    fn is_secret_of_other(&self, path: &[u8]) -> bool {
+    pub(crate) fn is_secret_of_other(&self, path: &[u8]) -> bool {
         !self.permissions().grant.files.code
             && !self.has_grant_for_secret(path)
             && self.node().secret_files().is_of_other_manifest(path)

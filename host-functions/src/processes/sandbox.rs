@@ -100,10 +100,15 @@ impl HostContext {
             needs_listener: !command.servers.is_empty(),
             ..PrivateCopy::default()
         };
+
+        // Withheld output is not enough for a stranger, who could learn the content from exit codes.
         if grant.builtin {
-            return Ok(PrivateCopy { watched: secret_files, ..view });
+            let (of_others, watched): (Vec<_>, _) = secret_files
+                .into_iter()
+                .partition(|path| self.is_secret_of_other(path.as_os_str().as_bytes()));
+            view.hidden.extend(of_others.into_iter().map(PathBuf::into_os_string));
+            return Ok(PrivateCopy { watched, ..view });
         }
-        // Withheld output is not enough here: the module could learn the content from exit codes.
         view.hidden.extend(secret_files.into_iter().map(PathBuf::into_os_string));
         view.hidden.extend(self.private_system_paths(command, &view));
         view.hidden.extend(self.secret_engine_directories().into_iter().map(OsString::from_vec));

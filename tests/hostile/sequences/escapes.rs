@@ -621,6 +621,22 @@ fn manifest_shares_no_file_with_secret_of_other() {
 }
 
 #[test]
+fn query_cannot_read_secret_of_other_manifest() {
+    let world = World::without_module();
+    let password = file("password", r#"content = sensitive("hunter2-word")"#);
+    let _ = world.apply(&(password + "manifest { name = \"base\" }"), "").success();
+    world.add_to_policy(
+        "module \"query\" {\nprocesses { query = [[\"/usr/bin/bash\", \"**\"]] }\n}",
+    );
+    let size =
+        r#"command = ["/usr/bin/bash", "-c", "exit $((70 + $(wc -c < /data/0/app/password)))"]"#;
+
+    let report = world.apply(&resource("query", "size", size), "").exits_with(1);
+
+    assert_contains(&report, "the sandbox cannot show `/data/0/app/password`");
+}
+
+#[test]
 fn module_gives_secret_no_further_reader() {
     let set_mode = |name: &str, mode: u32| {
         let path = Value::from(format!("bytes:/data/0/app/own/{name}"));
