@@ -925,6 +925,12 @@ mod root {
             agent.assert_keeps("one", 74, "does not pin");
         }
 
+        agent.write("infra/site.hcl", named("site"));
+        agent.write("infra/group_vars/all.yaml", "a: ENC[x]\nsops: { mac: x }\n");
+        commit("infra", r#"echo 'host "db1" {}' > hosts.hcl"#);
+        agent.assert_keeps("one", 65, "the agent decrypts nothing");
+        commit("infra", "rm -r group_vars hosts.hcl");
+
         agent.write("infra/site.hcl", named("renamed").replace("/etc/motd", "/etc/other"));
         commit("infra", "rm runtime.lock");
         assert!(agent.run_agent().exits_with(3).stderr.contains("`site` is no longer assigned"));

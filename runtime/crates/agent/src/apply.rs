@@ -9,7 +9,7 @@ use runtime_command::exit::Exit;
 use runtime_command::manifest::LocalManifest;
 use runtime_command::output::{CommandOutput, OutputOptions};
 use runtime_command::progress::RunProgress;
-use runtime_controller::{HostsFile, manifest_directory};
+use runtime_controller::{Decryption, HostsFile, manifest_directory};
 use runtime_distribution::{DistributionError, unix_time};
 use runtime_model::author::{Commit, RunAuthor};
 use runtime_model::confirm::ConfirmMode;
@@ -650,6 +650,7 @@ impl AgentRun<'_> {
                     check_host(&hosts, compile.host.as_deref().unwrap_or_default())?;
                     compile.hosts = Some(hosts);
                 }
+                compile.keys.decryption = Decryption::Refused;
                 compile.sources.addresses = self.settings.allowed_urls().unwrap_or_default();
                 compile.sources.ca_file.clone_from(&self.settings.ca_file);
                 request.manifest =

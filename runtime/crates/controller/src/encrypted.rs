@@ -33,6 +33,8 @@ pub enum Decryption {
     /// A user without keys gets placeholders.
     Optional,
     Never,
+    /// An encrypted file is an error. It could make `sops` send the credentials of this computer to any server.
+    Refused,
 }
 
 impl DecryptionKeys {
@@ -173,6 +175,12 @@ pub(super) fn read_variable_file(
             return read(extension(path), text);
         }
         _ if keys.decryption == Decryption::Never => return read_without_keys(path, text),
+        _ if keys.decryption == Decryption::Refused => {
+            let message =
+                format!("`{}` is encrypted, and the agent decrypts nothing", path.display());
+            let hint = "keep the value on the node, and read it with `secret()`";
+            return Err(runtime_model::error::ErrorKind::BadData.error(message).hint(hint).into());
+        }
         None => (with("age", extension(&inner_name)), &keys.age),
         Some(text) if is_of_sops(&text) => (with("sops", Some("json")), &keys.age),
         Some(text) => (read_with_vault(path, text, keys), &keys.vault),

@@ -150,7 +150,10 @@ impl Preparation {
             .with_blocks(engine, request, &manifest, &files)?
             .with_builtins(engine, &manifest.types())?;
         let mut inputs = VariableInputs::default();
-        inputs.allows_placeholders = request.keys.decryption != crate::Decryption::Required;
+        inputs.allows_placeholders = matches!(
+            request.keys.decryption,
+            crate::Decryption::Optional | crate::Decryption::Never
+        );
         for path in &request.variable_files {
             inputs.file(read_variable_file(
                 path,

@@ -4,7 +4,7 @@ use host_access::terminal::line;
 use runtime_command::environment::Environment;
 use runtime_command::error::CommandError;
 use runtime_command::output::{CommandOutput, CommandResult};
-use runtime_controller::{FetchedModule, ModuleFetchOptions, Pins};
+use runtime_controller::{Decryption, FetchedModule, ModuleFetchOptions, Pins};
 use runtime_distribution::DistributionError;
 use serde_json::json;
 
@@ -19,7 +19,11 @@ pub(super) fn run(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CommandError> {
-    let request = context::validate_request(&args.manifest, &args.options, environment)?;
+    let mut request = context::validate_request(&args.manifest, &args.options, environment)?;
+    if args.locked {
+        request.keys.decryption = Decryption::Refused;
+    }
+
     let pins = if args.locked {
         Pins::Keep
     } else if args.update {
