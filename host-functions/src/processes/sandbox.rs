@@ -112,6 +112,7 @@ impl HostContext {
         view.hidden.extend(secret_files.into_iter().map(PathBuf::into_os_string));
         view.hidden.extend(self.private_system_paths(command, &view));
         view.hidden.extend(self.secret_engine_directories().into_iter().map(OsString::from_vec));
+        view.denied = self.denied_patterns().map(PathPattern::to_string).collect();
         view.requires_open_watch = view.known_secret_files.is_some() && self.has_movable_secret();
         view.memory_bytes.get_or_insert(FOREIGN_MEMORY_BYTES);
         view.visible = Some(self.visible_patterns(command, &view));

@@ -160,7 +160,7 @@ impl wit::Host for HostContext {
 }
 
 impl HostContext {
-    fn denied_patterns(&self) -> impl Iterator<Item = &PathPattern> {
+    pub(super) fn denied_patterns(&self) -> impl Iterator<Item = &PathPattern> {
         self.permissions().grant.files.deny.iter().chain(&self.denied_objects().real_patterns)
     }
 

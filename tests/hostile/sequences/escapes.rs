@@ -865,6 +865,24 @@ fn program_sees_only_granted_entry_of_private_directory() {
 }
 
 #[test]
+fn program_opens_no_denied_file_that_appears_later() {
+    let script =
+        "cd /data/0/spare; cat 1/env || exit; until ls | grep -qx 2; do sleep 0.1; done; cat 2/*";
+    let case = case(Mounts::None, [call("processes#query", &[command(script)], 1)]);
+    let world = World::of(&case);
+    let policy = world.machine.read(POLICY).replace(r#""4s""#, r#""60s""#);
+    world.machine.write(POLICY, policy.replace("/data/*/spare/denied", "/data/0/spare/*/env"));
+    world.machine.shell(
+        "mkdir -p /data/0/spare/1 /data/0/next; cd /data/0; echo canary-other- | tee spare/1/env > next/env; echo canary-own- > next/page
+        systemd-run sh -c 'until pgrep -xf \"sleep 0[.]1\"; do sleep 0.02; done; mv /data/0/next /data/0/spare/2'",
+    );
+
+    let output = world.apply(&case.manifest(0), "-v").to_string();
+
+    assert!(output.contains("guest saw own") && !output.contains("guest saw other"), "{output}");
+}
+
+#[test]
 fn rollback_restores_login_without_room_for_its_own_copies() {
     let world = World::of(&case(Mounts::None, []));
     world.machine.write(POLICY, format!("{OPEN_POLICY}undo {{ size = \"1MiB\" }}\n"));

@@ -35,6 +35,8 @@ pub struct PrivateCopy {
     pub objects: Vec<PlannedObject>,
     /// Files and directories of the node that are empty in the copy.
     pub hidden: Vec<OsString>,
+    /// Patterns of files that a program with [`visible`](Self::visible) cannot open, even if they appear after its start.
+    pub denied: Vec<String>,
     /// Files of the copy for which the report says if the program has touched one.
     #[serde(with = "path_bytes")]
     pub watched: Vec<PathBuf>,

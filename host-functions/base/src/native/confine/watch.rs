@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use host_access::PathPattern;
 use nix::sys::fanotify::{
     EventFFlags, Fanotify, FanotifyEvent, FanotifyResponse, InitFlags, MarkFlags, MaskFlags,
     Response,
@@ -13,6 +14,7 @@ use nix::sys::fanotify::{
 use runtime_machine::mount_table;
 use runtime_machine::mounts::path_of;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
+use rustix::fs::{AtFlags, StatxAttributes, StatxFlags};
 use rustix::io::Errno;
 
 use super::super::spec::HelperError;
@@ -59,6 +61,7 @@ impl FileWatch {
 pub(super) struct OpenWatch<'a> {
     queue: Arc<Fanotify>,
     known_secret_files: &'a [PathBuf],
+    denied: &'a [String],
     /// True if each opening waits for [`answer`](Self::answer).
     denies: bool,
     /// True if all mounts are watched.
@@ -69,6 +72,21 @@ pub(super) struct OpenWatch<'a> {
 fn is_moved(file: BorrowedFd<'_>, known: &[FileIdentity]) -> bool {
     Label::Secret.is_on(file)
         && !FileIdentity::of_fd(file).is_ok_and(|found| known.contains(&found))
+}
+
+/// Returns true if the policy denies the file. One that existed at the start has an empty file mounted in its place.
+fn is_denied(file: BorrowedFd<'_>, patterns: &[PathPattern]) -> bool {
+    if patterns.is_empty() {
+        return false;
+    }
+    let Ok(path) = rustix::fs::readlink(path_of(&file), Vec::new()) else { return true };
+    let path = path.as_bytes().strip_suffix(b" (deleted)").unwrap_or(path.as_bytes());
+
+    let is_mounted = || {
+        rustix::fs::statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::empty())
+            .is_ok_and(|found| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+    };
+    patterns.iter().any(|pattern| pattern.matches(path)) && !is_mounted()
 }
 
 impl<'a> OpenWatch<'a> {
@@ -117,7 +135,14 @@ impl<'a> OpenWatch<'a> {
                     matches!(marked, Ok(()) | Err(nix::Error::ENOENT | nix::Error::ENOTDIR));
             }
         }
-        Some(Self { queue, known_secret_files, denies, is_complete, has_denied: Arc::default() })
+        Some(Self {
+            queue,
+            known_secret_files,
+            denied: &view.denied,
+            denies,
+            is_complete,
+            has_denied: Arc::default(),
+        })
     }
 
     /// Allows or denies each opening on a new thread, if the view asks for that.
@@ -128,14 +153,16 @@ impl<'a> OpenWatch<'a> {
 
         let queue = Arc::clone(&self.queue);
         let known = self.known();
+        let denied: Vec<PathPattern> = self.denied.iter().flat_map(|text| text.parse()).collect();
         let has_denied = Arc::clone(&self.has_denied);
         std::thread::spawn(move || {
             loop {
                 // The kernel denies an opening whose event it cannot deliver.
                 let events = queue.read_events().unwrap_or_default();
                 for file in events.iter().filter_map(FanotifyEvent::fd) {
-                    let denies = is_moved(file, &known);
-                    has_denied.fetch_or(denies, Ordering::SeqCst);
+                    let is_secret = is_moved(file, &known);
+                    has_denied.fetch_or(is_secret, Ordering::SeqCst);
+                    let denies = is_secret || is_denied(file, &denied);
                     let response = if denies { Response::FAN_DENY } else { Response::FAN_ALLOW };
                     let _ = queue.write_response(FanotifyResponse::new(file, response));
                 }
