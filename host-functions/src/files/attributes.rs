@@ -74,7 +74,8 @@ impl HostContext {
             self.authorize_mode(request, with_defaults_from_stat(desired, &stat).mode)?;
             self.authorize_secret_readers(request, with_defaults_from_stat(desired, &stat))?;
         }
-        if kind == FileKind::File && ownership(&stat, desired).is_some() {
+        let gains_writer = desired.mode.is_some_and(|mode| mode & !stat.st_mode & 0o022 != 0);
+        if kind == FileKind::File && (gains_writer || ownership(&stat, desired).is_some()) {
             self.authorize_capabilities(request, &resolved, handle.as_fd())?;
         }
         if kind == FileKind::Directory {

@@ -273,6 +273,15 @@ impl HostContext {
                 if !self.is_recorded_object(&resolved, (&present, stat), state)? {
                     return Err(replaced(&resolved));
                 }
+
+                // A write through a memory map does not clear these bits.
+                let regains_set_id = state.mode & !present.mode & SET_ID_BITS != 0;
+                if regains_set_id && kind == Some(FileKind::File) && state.copy_in(log).is_none() {
+                    return Err(HostCallError::UnsafePath(format!(
+                        "there is no copy of `{}`, and a user may hold it open, so it gets no set-ID bits back; install it again",
+                        resolved.display_path
+                    )));
+                }
                 self.set_object_attributes(&modifying, &object, attributes)?;
             }
             _ => return Err(replaced(&resolved)),

@@ -883,6 +883,19 @@ fn program_opens_no_denied_file_that_appears_later() {
 }
 
 #[test]
+fn undo_without_copy_restores_no_set_id_bit() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.write(POLICY, format!("{OPEN_POLICY}undo {{ size = \"1MiB\" }}"));
+    world.machine.shell("head -c 3M /dev/urandom | install -m 4755 /dev/stdin /data/0/app/tool");
+    let _ = world.apply(&file("tool", r#"mode = "0777""#), "").success();
+
+    let report = world.runtime("undo");
+
+    assert_eq!(world.machine.shell("find /data/0/app/tool -perm /6000"), "", "{report}");
+    assert_contains(&report, "no set-ID bits back");
+}
+
+#[test]
 fn rollback_restores_login_without_room_for_its_own_copies() {
     let world = World::of(&case(Mounts::None, []));
     world.machine.write(POLICY, format!("{OPEN_POLICY}undo {{ size = \"1MiB\" }}\n"));
