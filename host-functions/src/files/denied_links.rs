@@ -7,7 +7,7 @@ use rustix::fs::OFlags;
 
 use crate::shared::node::Node;
 
-/// Links of the distributions. Whoever can change one of them is root anyway.
+/// Standard links of the distributions. Changing one needs the reach `root`.
 const SYSTEM_LINKS: [&str; 8] =
     ["/bin", "/sbin", "/lib", "/lib32", "/lib64", "/usr/sbin", "/var/run", "/var/lock"];
 

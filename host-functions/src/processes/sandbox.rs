@@ -101,7 +101,7 @@ impl HostContext {
             ..PrivateCopy::default()
         };
 
-        // Withheld output is not enough for a stranger, who could learn the content from exit codes.
+        // Exit codes can reveal a secret, so other manifests and foreign modules must not see its file.
         if grant.builtin {
             let (of_others, watched): (Vec<_>, _) = secret_files
                 .into_iter()

@@ -12,8 +12,8 @@ use super::{AdmissionError, AdmittedBundle};
 /// Returns a warning for each pattern that names a symbolic link.
 ///
 /// # Errors
-/// If a module with less reach than root is held back by such a pattern, since it could change the link. The link of
-/// another user gets only the warning, or that user could stop each run.
+/// If the link is root's, and the pattern applies to a module without the reach `root`. That module could change the
+/// link. Another user's link causes only a warning, so that no user can stop a run.
 pub(crate) fn check(admitted: &AdmittedBundle, node: &Node) -> Result<Vec<Note>, AdmissionError> {
     let modules = admitted.modules.values().map(|module| &*module.grant);
     let providers = admitted.providers.values().flat_map(BTreeMap::values);
