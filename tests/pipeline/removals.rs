@@ -114,7 +114,7 @@ fn renamed_resource_keeps_its_object() {
 }
 
 #[test]
-fn file_that_may_replace_a_directory_is_deleted() {
+fn forced_file_is_deleted() {
     let node = InProcessNode::new();
     let others = [file("b", ""), file("c", "")].concat();
     node.compile("site", &manifest(&[file("a", "content = \"a\"\nforce = true"), others.clone()]));

@@ -343,7 +343,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_rule_of_long_sudoers_is_a_right() {
+    fn sudo_rules_have_no_limit() {
         let count = MAX_RIGHTS_OF_FILE + 1;
         let rules: Vec<String> = (0..count).map(|id| format!("user{id} ALL= ALL")).collect();
         let rights = rights_in_file(&RightSource::Sudo, b"/etc/sudoers", &rules.join("\n"));

@@ -88,7 +88,7 @@ fn removal_takes_only_edits_of_copied_files_for_changes() {
 
 #[test]
 #[ignore = "needs root"]
-fn edit_that_never_ran_leaves_no_old_object_behind() {
+fn undo_keeps_old_object_deletable() {
     let node = compiled(PAGE);
     node.write("root/srv/shared", "");
     let apply_block = |name: &str, more: &str, others: &str| {

@@ -270,7 +270,7 @@ fn link_of_container_is_not_followed() {
 }
 
 #[test]
-fn link_of_container_that_starts_in_the_run_is_not_followed() {
+fn new_container_link_is_refused() {
     let world = World::of(&case(Mounts::Writable, []));
     world.machine.write(POLICY, OPEN_POLICY);
     world.machine.shell("mkdir -p /srv/late /srv/real; ln -s real /srv/harmless");
@@ -292,7 +292,7 @@ fn link_of_container_that_starts_in_the_run_is_not_followed() {
 }
 
 #[test]
-fn link_of_container_in_earlier_release_is_not_followed() {
+fn old_mount_target_stays_untrusted() {
     let world = World::of(&case(Mounts::Writable, []));
     world.machine.write(POLICY, OPEN_POLICY);
     world.machine.shell(
@@ -309,7 +309,7 @@ fn link_of_container_in_earlier_release_is_not_followed() {
 }
 
 #[test]
-fn denied_path_behind_link_is_refused_or_named() {
+fn deny_requires_real_paths() {
     let world = World::without_module();
     world.machine.shell(
         "cd /data/0/app; mkdir -p rel/1; touch rel/1/env; ln -s rel/1 current; ln -s rel/1 hers; chown -h mallory hers",
@@ -865,7 +865,7 @@ fn program_sees_only_granted_entry_of_private_directory() {
 }
 
 #[test]
-fn program_opens_no_denied_file_that_appears_later() {
+fn deny_covers_new_files() {
     let script =
         "cd /data/0/spare; cat 1/env || exit; until ls | grep -qx 2; do sleep 0.1; done; cat 2/*";
     let case = case(Mounts::None, [call("processes#query", &[command(script)], 1)]);
@@ -883,7 +883,7 @@ fn program_opens_no_denied_file_that_appears_later() {
 }
 
 #[test]
-fn undo_without_copy_restores_no_set_id_bit() {
+fn set_id_undo_requires_copy() {
     let world = World::of(&case(Mounts::None, []));
     world.machine.write(POLICY, format!("{OPEN_POLICY}undo {{ size = \"1MiB\" }}"));
     world.machine.shell("head -c 3M /dev/urandom | install -m 4755 /dev/stdin /data/0/app/tool");
@@ -1061,7 +1061,7 @@ resource "scripted" "a" {{
 }
 
 #[test]
-fn second_check_of_module_runs_beside_no_other_resource() {
+fn foreign_recheck_runs_alone() {
     let world = World::of(&case(Mounts::None, []));
     let editor = |name: &str, calls: Value, more: &str| {
         let part = json!({ "Named": name });

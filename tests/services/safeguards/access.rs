@@ -169,7 +169,7 @@ fn rollback_keeps_included_sudo_rule_revoked() {
 }
 
 #[test]
-fn dropped_rule_in_unusual_place_is_deleted_or_stuck() {
+fn removal_handles_included_sudo_rules() {
     let node = ServiceTestMachine::without_init_with("openssh-server sudo");
     node.machine.shell(
         "useradd ada; useradd bob; mkdir /opt/sudo; echo '@includedir /opt/sudo' >> /etc/sudoers
