@@ -15,7 +15,7 @@ use host_access::{
 };
 use host_base::assets::{AssetSource, NoAssets};
 use host_base::error::HostCallError;
-use host_base::files::extended::{ACCESS_LIST, ExtendedAttributes};
+use host_base::files::extended::{ACCESS_LIST, CAPABILITY, ExtendedAttributes};
 use host_base::files::object::{
     FileContent, FileHandle, FileKind, LastObservation, MatchLevel, SET_ID_BITS,
 };
@@ -71,6 +71,15 @@ impl PathState {
 
     fn access_list(&self) -> Option<&[u8]> {
         self.extended.iter().find(|(name, _)| name.0 == ACCESS_LIST).map(|(_, list)| &list.0[..])
+    }
+
+    fn has_capabilities(&self) -> bool {
+        self.extended.iter().any(|(name, _)| name.0 == CAPABILITY)
+    }
+
+    /// Returns true if a program in this file would run with more rights than its caller.
+    fn is_privileged(&self) -> bool {
+        self.mode & SET_ID_BITS != 0 || self.has_capabilities()
     }
 
     /// Returns the copy of the file's content in the directory of a log, if there is one.
@@ -213,10 +222,10 @@ impl HostContext {
         };
         check_parents(&resolved, state)?;
         let mut copy = state.copy_in(log);
-        // A set-ID file returns as a new file, since its present owner may hold the old one open. But other names keep the old one.
+        // A privileged file returns as a new file, since its present owner may hold the old one open. But other names keep the old one.
         if let Some((handle, stat)) = &found
             && copy.is_some()
-            && state.mode & SET_ID_BITS != 0
+            && state.is_privileged()
             && stat.st_nlink > 1
             && (stat.st_dev, stat.st_ino) == state.identity
         {
@@ -260,7 +269,7 @@ impl HostContext {
                 // The other names of a file that was overwritten need the old content too.
                 let is_shared = found.is_some_and(|(_, stat)| {
                     stat.st_nlink > 1 && (stat.st_dev, stat.st_ino) == state.identity
-                }) && state.mode & SET_ID_BITS == 0
+                }) && !state.is_privileged()
                     && self.is_in_trusted_directory(&resolved)?;
                 if !(is_shared || resolved.is_mount_point()) {
                     return self.replace_file(&object, &content, attributes, Some(state));
@@ -274,11 +283,13 @@ impl HostContext {
                     return Err(replaced(&resolved));
                 }
 
-                // A write through a memory map does not clear these bits.
-                let regains_set_id = state.mode & !present.mode & SET_ID_BITS != 0;
-                if regains_set_id && kind == Some(FileKind::File) && state.copy_in(log).is_none() {
+                // A write through a memory map clears neither set-ID bits nor capabilities.
+                let regains_privilege = state.mode & !present.mode & SET_ID_BITS != 0
+                    || (state.has_capabilities() && !present.has_capabilities());
+                if regains_privilege && kind == Some(FileKind::File) && state.copy_in(log).is_none()
+                {
                     return Err(HostCallError::UnsafePath(format!(
-                        "there is no copy of `{}`, and a user may hold it open, so it gets no set-ID bits back; install it again",
+                        "there is no copy of `{}`, and a user may hold it open, so it gets no set-ID bits or capabilities back; install it again",
                         resolved.display_path
                     )));
                 }

@@ -883,16 +883,27 @@ fn deny_covers_new_files() {
 }
 
 #[test]
-fn set_id_undo_requires_copy() {
+fn privilege_returns_only_with_copy() {
     let world = World::of(&case(Mounts::None, []));
     world.machine.write(POLICY, format!("{OPEN_POLICY}undo {{ size = \"1MiB\" }}"));
-    world.machine.shell("head -c 3M /dev/urandom | install -m 4755 /dev/stdin /data/0/app/tool");
-    let _ = world.apply(&file("tool", r#"mode = "0777""#), "").success();
+    world.machine.shell(
+        "cd /data/0/app; head -c 3M /dev/urandom | install -m 4755 /dev/stdin tool; install -m 755 tool capable",
+    );
+    // Version 2, effective, and CAP_SETUID.
+    let capability: Vec<u8> =
+        [0x0200_0001_u32, 0x80, 0, 0, 0].into_iter().flat_map(u32::to_le_bytes).collect();
+    let capable = world.machine.path("/data/0/app/capable");
+    let name = "security.capability";
+    rustix::fs::setxattr(&capable, name, &capability, rustix::fs::XattrFlags::empty()).unwrap();
+    let manifest = file("tool", r#"mode = "0777""#) + &file("capable", r#"owner = "mallory""#);
+    let _ = world.apply(&manifest, "").success();
 
     let report = world.runtime("undo");
 
     assert_eq!(world.machine.shell("find /data/0/app/tool -perm /6000"), "", "{report}");
-    assert_contains(&report, "no set-ID bits back");
+    let found = rustix::fs::getxattr(&capable, name, &mut [0_u8; 0][..]);
+    assert_eq!(found, Err(rustix::io::Errno::NODATA), "{report}");
+    assert_contains(&report, "no set-ID bits or capabilities back");
 }
 
 #[test]
