@@ -1087,7 +1087,7 @@ fn foreign_recheck_runs_alone() {
 
     // The neighbour fails if it sees the program of the module.
     let slow_query = json!([["check", "processes#query", [command("sleep 2.25")], 1]]);
-    let neighbour = r#"shell = "sleep 1; ! pgrep -xf 'sleep 2.25'"; always = true"#;
+    let neighbour = r#"shell = "sleep 1; pgrep -xf 'sleep 2.25'; test $? = 1"; always = true"#;
     let manifest = [
         "module \"scripted\" { source = \"./scripted.wasm\" }\n".to_owned(),
         editor("first", slow_query, ""),
