@@ -113,10 +113,21 @@ impl HostContext {
         view.hidden.extend(self.private_system_paths(command, &view));
         view.hidden.extend(self.secret_engine_directories().into_iter().map(OsString::from_vec));
         view.denied = self.denied_patterns().map(PathPattern::to_string).collect();
-        view.requires_open_watch = view.known_secret_files.is_some() && self.has_movable_secret();
+        view.requires_open_watch = self.may_see_denied_file()
+            || (view.known_secret_files.is_some() && self.has_movable_secret());
         view.memory_bytes.get_or_insert(FOREIGN_MEMORY_BYTES);
         view.visible = Some(self.visible_patterns(command, &view));
         Ok(view)
+    }
+
+    /// Returns true if a denied file can appear in a directory that the module may read.
+    fn may_see_denied_file(&self) -> bool {
+        self.permissions().grant.files.read.iter().filter(|read| !read.is_exact()).any(|read| {
+            self.denied_patterns().any(|denied| {
+                denied.touches_beneath(&read.literal_directory())
+                    && !denied.covers_beneath(&read.literal_directory())
+            })
+        })
     }
 
     /// Returns the objects in [`SYSTEM_PATHS`] that not every user may read, unless the command is granted them.

@@ -883,6 +883,24 @@ fn deny_covers_new_files() {
 }
 
 #[test]
+fn unwatched_program_does_not_start() {
+    let case = case(Mounts::None, [call("processes#query", &[command("echo canary-own-")], 1)]);
+    let world = World::of(&case);
+    world.machine.shell("rm -rf /var/lib/runtime /data/0/app/secret");
+    world.machine.write("/root/site/site.hcl", case.manifest(0));
+    // fanotify needs the capabilities of the first user namespace.
+    let apply = || {
+        let unshare = "unshare --mount --map-users=0:0:65536 --map-groups=0:0:65536";
+        world.machine.check(&format!("{unshare} runtime apply /root/site/site.hcl -v"))
+    };
+    assert_contains(&apply(), "a new file in `deny`");
+
+    let policy = world.machine.read(POLICY);
+    world.machine.write(POLICY, policy.replace("/data/*/spare/denied", "/srv/denied"));
+    assert_contains(&apply(), "guest saw own");
+}
+
+#[test]
 fn privilege_returns_only_with_copy() {
     let world = World::of(&case(Mounts::None, []));
     world.machine.write(POLICY, format!("{OPEN_POLICY}undo {{ size = \"1MiB\" }}"));

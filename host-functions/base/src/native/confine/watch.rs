@@ -114,8 +114,7 @@ impl<'a> OpenWatch<'a> {
     ) -> Result<Option<Self>, HelperError> {
         let watch = queue.and_then(|queue| Self::new(view, Arc::clone(queue)));
         if view.requires_open_watch && !watch.as_ref().is_some_and(|watch| watch.is_complete) {
-            let doing =
-                "watching for a secret that another user may have moved out of their directory";
+            let doing = "watching for a moved secret, or for a new file in `deny`";
             return Err(Errno::NOTSUP).confining(doing);
         }
         Ok(watch)
