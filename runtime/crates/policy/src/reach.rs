@@ -6,8 +6,8 @@ use std::fmt;
 use host_access::objects::http::UNIX_ORIGIN;
 use host_access::text::escape;
 use host_access::{
-    ArgumentsPattern, CONNECT, Domain, Grant, HostInterface, ObjectGrant, TCP, is_beneath,
-    is_for_data, is_read_only,
+    ArgumentsPattern, CONNECT, Domain, Grant, HostInterface, ObjectGrant, RequestPattern, TCP,
+    is_beneath, is_for_data, is_read_only,
 };
 use runtime_model::description::Capability;
 use runtime_model::digest::ComponentDigest;
@@ -150,7 +150,7 @@ impl Reach {
         let is_confined = users.is_empty();
         let reaches_any_server = commands(objects, CONNECT)
             .any(|server| server.program().as_str().starts_with("tcp:*"))
-            || objects.requests.values().flatten().any(|request| request.origin().as_str() == "*");
+            || objects.requests.values().flatten().any(has_any_host);
         let remarks = [
             (is_confined && !files.write.is_empty(), "writes files that other programs may trust"),
             (is_confined && grant.builtin && !files.write.is_empty(), MANIFESTS_SHARE_PATHS),
@@ -182,6 +182,11 @@ impl Reach {
                 || has_unsafe_read,
         }
     }
+}
+
+fn has_any_host(request: &RequestPattern) -> bool {
+    let origin = request.origin().as_str();
+    origin == "*" || origin.contains("://*:")
 }
 
 fn commands<'a>(
@@ -377,6 +382,19 @@ mod tests {
                 "containers {{\nnames = [\"shop\"]\nimages = [\"shop\"]\nvolumes = [\"{volume}\"]\n}}"
             );
             assert_eq!(reach(&blocks, ""), expected);
+        }
+    }
+
+    #[test]
+    fn wildcard_host_gets_remark() {
+        for (url, is_open) in [
+            ("*", true),
+            ("http://*/**", true),
+            ("https://*:8443/api", true),
+            ("https://*.example.org/**", false),
+        ] {
+            let reach = reach(&format!("http {{ read = [\"GET {url}\"] }}"), "");
+            assert_eq!(reach.contains("any server"), is_open, "{url}: {reach}");
         }
     }
 
