@@ -85,8 +85,11 @@ impl Member {
         // A container inherits the labels of its image, whose author could so name the files that the undo starts.
         let labels =
             DOCKER.with(["image", "inspect", "--format={{json .Config}}", image]).query()?;
-        let config: Value = serde_json::from_str(&labels)
-            .map_err(|_| Error::new("`docker image inspect` prints no JSON"))?;
+        let config: Value = serde_json::from_str(&labels).map_err(|_| {
+            Error::new(format!(
+                "`docker image inspect {image}` prints no JSON; check that command by hand"
+            ))
+        })?;
         let has_label_of_image =
             !config["Labels"]["com.docker.compose.project.config_files"].is_null();
 
