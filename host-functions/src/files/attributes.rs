@@ -208,7 +208,7 @@ impl HostContext {
                 && is_trusted_owner(root, stat.st_uid)
                 && stat.st_mode & STICKY_BIT != 0;
             if !(is_fixed || is_trusted_directory(root, &stat))
-                || Label::TakenOver.read(resolved, &name).is_some()
+                || Label::TakenOver.is_above(resolved, &name)
             {
                 return Ok(true);
             }

@@ -157,7 +157,7 @@ impl HostContext {
             )));
         }
         // The owner of a planted file may have changed since its maker opened it.
-        let is_known = Label::Secret.is_from_root(resolved)
+        let is_known = Label::Secret.is_from_root(handle)
             || !is_trusted_owner(self.node().root(), stat.st_uid);
         if is_planted && (!is_known || ExtendedAttributes::of(resolved, handle)?.has_access_list())
         {

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use host_access::text::escape_bytes;
 use host_access::{
     Access, AccessRequest, AssetName, Attributes, DenialRule, ForeignWriter, NodePath, PathPattern,
     SecretLimit, is_beneath, split,
@@ -14,6 +15,7 @@ use host_base::files::labels::Label;
 use host_base::files::object::{ContentName, FileContent, FileKind, Observation};
 use host_base::files::resolved_path::ResolvedPath;
 use host_base::files::takeover::has_named_entries;
+use host_base::tree::identity::FileIdentity;
 use host_base::tree::resolve::{OPEN_DIRECTORY_FLAGS, PathTarget, open_directory};
 use host_base::tree::secret_files::SecretFile;
 use host_drivers::accounts::AccountKind;
@@ -155,6 +157,7 @@ impl HostContext {
             return Err(self.deny(request, DenialRule::SecretFile { path }));
         }
         self.has_read_secret = true;
+        self.read_moved_secret = self.read_moved_secret.or(self.moved_secret_mode(resolved, stat));
         Ok(())
     }
 
@@ -218,11 +221,9 @@ impl HostContext {
         stat: &Stat,
     ) -> Result<bool, HostCallError> {
         let is_found = match FileType::from_raw_mode(stat.st_mode) {
-            FileType::RegularFile => {
-                self.node().secret_files().moved_secret_mode(self.node().root(), resolved).is_some()
-            }
+            FileType::RegularFile => self.moved_secret_mode(resolved, stat).is_some(),
             FileType::Directory if stat.st_mode & 0o001 == 0 => {
-                self.may_be_planted(resolved)? && self.contains_moved_secret(resolved, 0)?
+                self.may_be_planted(resolved)? && self.contains_moved_secret(resolved, stat, 0)?
             }
             _ => false,
         };
@@ -251,42 +252,47 @@ impl HostContext {
     fn contains_moved_secret(
         &self,
         resolved: &ResolvedPath,
+        stat: &Stat,
         depth: usize,
     ) -> Result<bool, HostCallError> {
         /// Maximum depth of a secret that a manifest has put into the directory.
         const MAX_DEPTH: usize = 32;
         self.check_deadline()?;
 
-        let Ok(parent) = rustix::fs::openat(
+        let kind = FileType::from_raw_mode(stat.st_mode);
+        if !kind.is_dir() || depth == MAX_DEPTH {
+            return Ok(kind.is_file() && self.moved_secret_mode(resolved, stat).is_some());
+        }
+
+        let failed = |errno| resolved.failed("listing", errno);
+        let parent = rustix::fs::openat(
             &resolved.parent,
             &resolved.name,
             OPEN_DIRECTORY_FLAGS,
             Mode::empty(),
         )
-        .map(Arc::new) else {
-            return Ok(self
-                .node()
-                .secret_files()
-                .moved_secret_mode(self.node().root(), resolved)
-                .is_some());
-        };
-        let failed = |errno| resolved.failed("listing", errno);
-        if depth < MAX_DEPTH {
-            for entry in Dir::read_from(&parent).map_err(failed)? {
-                let name = entry.map_err(failed)?.file_name().to_bytes().to_vec();
-                let inner = ResolvedPath {
-                    parent: Arc::clone(&parent),
-                    name,
-                    display_path: resolved.display_path.clone(),
-                };
-                if !matches!(inner.name.as_slice(), b"." | b"..")
-                    && self.contains_moved_secret(&inner, depth + 1)?
-                {
-                    return Ok(true);
-                }
+        .map(Arc::new)
+        .map_err(failed)?;
+        if FileIdentity::of_fd(&parent) != Ok(FileIdentity::of(stat)) {
+            return Ok(true);
+        }
+
+        for entry in Dir::read_from(&parent).map_err(failed)? {
+            let name = entry.map_err(failed)?.file_name().to_bytes().to_vec();
+            let display_path = format!("{}/{}", resolved.display_path, escape_bytes(&name));
+            let inner = ResolvedPath { parent: Arc::clone(&parent), name, display_path };
+            if !matches!(inner.name.as_slice(), b"." | b"..")
+                && let Some(stat) = inner.stat()?
+                && self.contains_moved_secret(&inner, &stat, depth + 1)?
+            {
+                return Ok(true);
             }
         }
         Ok(false)
+    }
+
+    fn moved_secret_mode(&self, resolved: &ResolvedPath, stat: &Stat) -> Option<u32> {
+        self.node().secret_files().moved_secret_mode(self.node().root(), resolved, stat)
     }
 
     /// Fails if policy does not allow a file with the resource's secrets to have these attributes.
@@ -468,7 +474,7 @@ impl HostContext {
         let earlier = if is_edit { old().and_then(|old| old.manifest) } else { None };
         mark.manifest = earlier.or_else(|| marks.manifest().map(str::to_owned));
         // An edit of a moved secret leaves it one.
-        let moved = if is_edit { marks.moved_secret_mode(root, resolved) } else { None };
+        let moved = if is_edit { self.read_moved_secret } else { None };
         let moved = moved.or(self.restored_moved_secret);
         let label = moved.map_or_else(
             || mark.label(),

@@ -118,7 +118,7 @@ impl HostContext {
             .flatten();
         // A path is marked before the run writes its secret. Only the label shows that the old content is one too.
         let secret = secret.map(|mark| {
-            if extent == Extent::Whole && !Label::Secret.is_at(resolved) {
+            if extent == Extent::Whole && Label::Secret.read(handle.as_fd()).is_none() {
                 SecretFile::at(mark.path)
             } else {
                 mark
@@ -137,8 +137,9 @@ impl HostContext {
         let can_return = stores && (extent == Extent::Whole || has_capabilities);
         let parents = if can_return { parents_of(resolved)? } else { Vec::new() };
         let marks = self.node().secret_files();
-        let moved_secret_mode =
-            secret.as_ref().and_then(|_| marks.moved_secret_mode(self.node().root(), resolved));
+        let moved_secret_mode = secret
+            .as_ref()
+            .and_then(|_| marks.moved_secret_mode(self.node().root(), resolved, stat));
         Ok(PathState {
             kind,
             owner,

@@ -70,6 +70,8 @@ pub struct HostContext {
     pub(crate) tracer: Option<Tracer>,
     /// True if the guest has read a file that holds a secret. What it writes is a secret then.
     pub(crate) has_read_secret: bool,
+    /// Widest mode of a secret that the guest has read, and that was written under another path.
+    pub(crate) read_moved_secret: Option<u32>,
     /// Message about a file of the resource whose readers exceed the limit of its secret. The
     /// resource is not in sync then.
     pub exposed_secret: Option<String>,
@@ -143,6 +145,7 @@ impl HostContext {
             denied_objects: OnceLock::new(),
             tracer: None,
             has_read_secret: false,
+            read_moved_secret: None,
             exposed_secret: None,
             missing_answer: None,
             shortfall: None,

@@ -4,6 +4,7 @@
 use std::os::fd::AsRawFd as _;
 use std::sync::LazyLock;
 
+use runtime_machine::mounts::path_of;
 use rustix::fd::BorrowedFd;
 use rustix::fs::XattrFlags;
 use rustix::io::Errno;
@@ -63,26 +64,21 @@ impl Label {
         self.value(|name, value| rustix::fs::fgetxattr(object, name, value)).is_some()
     }
 
-    /// Returns true if the object at `resolved` has the label.
-    pub fn is_at(self, resolved: &ResolvedPath) -> bool {
-        self.read(resolved, &resolved.name).is_some()
+    /// Returns the value for the object behind a handle, which may be one with `O_PATH`.
+    pub fn read(self, handle: BorrowedFd<'_>) -> Option<Vec<u8>> {
+        let path = path_of(&handle);
+        self.value(|name, value| rustix::fs::getxattr(&path, name, value))
     }
 
-    /// Returns true if the object has the label under the name that only root can set.
-    pub fn is_from_root(self, resolved: &ResolvedPath) -> bool {
-        rustix::fs::lgetxattr(
-            entry_path(resolved, &resolved.name),
-            self.names()[0],
-            &mut [0; MAX_VALUE_BYTES],
-        )
-        .is_ok()
+    /// Returns true if the object behind a handle has the label under the name that only root can set.
+    pub fn is_from_root(self, handle: BorrowedFd<'_>) -> bool {
+        rustix::fs::getxattr(path_of(&handle), self.names()[0], &mut [0; MAX_VALUE_BYTES]).is_ok()
     }
 
-    /// Returns the value for the entry `name` in the directory of `resolved`, or `None` if it has
-    /// no such label.
-    pub fn read(self, resolved: &ResolvedPath, name: &[u8]) -> Option<Vec<u8>> {
-        let path = entry_path(resolved, name);
-        self.value(|name, value| rustix::fs::lgetxattr(&path, name, value))
+    /// Returns true if a directory above `resolved` has the label. `upwards` is `.`, `./..` and so on.
+    pub fn is_above(self, resolved: &ResolvedPath, upwards: &[u8]) -> bool {
+        let path = entry_path(resolved, upwards);
+        self.value(|name, value| rustix::fs::lgetxattr(&path, name, value)).is_some()
     }
 
     fn value(self, get: impl Fn(&str, &mut [u8]) -> Result<usize, Errno>) -> Option<Vec<u8>> {

@@ -5,12 +5,14 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
+use std::os::fd::AsFd as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{OnceLock, PoisonError, RwLock, RwLockReadGuard};
 use std::{fmt, io};
 
+use host_access::text::escape_bytes;
 use host_access::{SecretLimit, is_beneath, split};
 use rustix::fs::{AtFlags, FileType, Stat};
 use serde::{Deserialize, Serialize};
@@ -183,7 +185,7 @@ impl SecretFiles {
                 // On a node without secrets, a file that everybody can read is not worth the system
                 // calls.
                 let may_have_label = stat.st_mode & 0o004 == 0 || self.has_ever_marked();
-                let (widest_mode, _) = may_have_label.then(|| read_label(resolved))??;
+                let (widest_mode, _) = may_have_label.then(|| read_label(resolved, stat))??;
                 Some(SecretFile {
                     widest_mode,
                     ..SecretFile::at(resolved.display_path.clone().into_bytes())
@@ -193,11 +195,18 @@ impl SecretFiles {
 
     /// Returns the widest mode of a file whose secret was written under another path. `None` for
     /// any other file.
-    pub fn moved_secret_mode(&self, root: &Root, resolved: &ResolvedPath) -> Option<u32> {
-        let (widest_mode, digest) = read_label(resolved)?;
+    pub fn moved_secret_mode(
+        &self,
+        root: &Root,
+        resolved: &ResolvedPath,
+        stat: &Stat,
+    ) -> Option<u32> {
+        let (widest_mode, digest) = read_label(resolved, stat)?;
         let marks = self.marks();
-        let is_own =
-            |mark: &Mark| path_digest(&mark.file.path) == digest && mark.is_at(root, resolved);
+        // A user can rename an open directory back and forth, so only the names show where it was found.
+        let is_own = |mark: &Mark| {
+            path_digest(&mark.file.path) == digest && mark.has_path(root, &resolved.display_path)
+        };
         (!marks.get(&resolved.name).into_iter().flatten().any(is_own))
             .then_some(widest_mode.unwrap_or(0o777))
     }
@@ -278,6 +287,15 @@ impl SecretFiles {
 }
 
 impl Mark {
+    /// Returns true if the escaped `path` is that of the mark, perhaps through other links.
+    fn has_path(&self, root: &Root, path: &str) -> bool {
+        let real_directory =
+            |path: &[u8]| Some(open_directory(root, split(path)?.0).ok()?.path().to_vec());
+        escape_bytes(&self.file.path) == path
+            || real_directory(&self.file.path)
+                .is_some_and(|own| Some(own) == real_directory(path.as_bytes()))
+    }
+
     fn is_at(&self, root: &Root, resolved: &ResolvedPath) -> bool {
         lookup_entry(root, &self.file.path)
             .is_some_and(|(directory, _)| FileIdentity::of_fd(&resolved.parent) == Ok(directory))
@@ -316,10 +334,15 @@ fn path_digest(path: &[u8]) -> String {
     hex::encode(&Sha256::digest(path)[..8])
 }
 
-/// Returns the widest mode and the digest of the path in the label of a file.
-fn read_label(resolved: &ResolvedPath) -> Option<(Option<u32>, String)> {
-    let value =
-        String::from_utf8(Label::Secret.read(resolved, &resolved.name)?).unwrap_or_default();
+/// Returns the widest mode and the digest of the path in the label of the file that `stat` describes.
+fn read_label(resolved: &ResolvedPath, stat: &Stat) -> Option<(Option<u32>, String)> {
+    let handle = match resolved.handle() {
+        Ok(Some((handle, now))) if FileIdentity::of(&now) == FileIdentity::of(stat) => handle,
+        // A user who has swapped the file may be hiding a moved secret.
+        _ => return Some((Some(0o600), String::new())),
+    };
+
+    let value = String::from_utf8(Label::Secret.read(handle.as_fd())?).unwrap_or_default();
     let (mode, digest) = value.split_once(':').unwrap_or((&value, ""));
     Some((u32::from_str_radix(mode, 8).ok(), digest.to_owned()))
 }

@@ -2,9 +2,11 @@
 //! file contains it.
 
 use std::os::unix::fs::PermissionsExt as _;
+use std::sync::Arc;
 
 use host_access::{Permissions, Sensitivity};
 use host_base::error::HostCallError;
+use host_base::files::resolved_path::ResolvedPath;
 
 use crate::shared::bindings::runtime::host::files::{Content, HostObject as _};
 use crate::shared::testing::{TestAttempt, all_permissions, assert_error, attributes, digest_of};
@@ -98,6 +100,34 @@ fn mark_holds_under_other_names() {
         let handle = attempt.observed(path);
         assert_eq!(attempt.context.read(handle.borrow(), 0, 100).is_ok(), is_readable, "{path}");
     }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn rename_hides_no_moved_secret() {
+    let mut attempt = TestAttempt::with(permissions());
+    attempt.write("/srv/plain", b"");
+    let handle = attempt.observed("/srv/f");
+    let content = Content::Asset(NAME.into());
+    let staged = attempt.stage_with(handle, content, attributes(None, None, None)).unwrap();
+    attempt.commit(staged).unwrap();
+    std::os::unix::fs::symlink("srv", attempt.host("/alias")).unwrap();
+
+    let stat = rustix::fs::stat(attempt.host("/srv/f")).unwrap();
+    let node = attempt.context.node();
+    let is_moved = |name: &str, found_at: &str| {
+        let resolved = ResolvedPath {
+            parent: Arc::new(std::fs::File::open(attempt.host("/srv")).unwrap().into()),
+            name: name.into(),
+            display_path: found_at.to_owned(),
+        };
+        node.secret_files().moved_secret_mode(node.root(), &resolved, &stat).is_some()
+    };
+
+    assert!(!is_moved("f", "/srv/f"));
+    assert!(!is_moved("f", "/alias/f"));
+    assert!(is_moved("f", "/data/f"), "its directory has got the old name back");
+    assert!(is_moved("plain", "/srv/plain"), "another file has taken its new name");
 }
 
 #[test]
