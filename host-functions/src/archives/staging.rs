@@ -5,6 +5,7 @@ use std::io::Read as _;
 
 use host_base::error::HostCallError;
 use host_base::files::resolved_path::ResolvedPath;
+use host_base::files::takeover::is_new_directory;
 use host_drivers::archives::entry::MemberContent;
 use host_drivers::archives::listing::{TOP_DIRECTORY_NAME, parse};
 use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
@@ -65,6 +66,9 @@ impl StagingDirectory {
         let failed = |errno| directory.failed("creating a staging directory in", "", errno);
         rustix::fs::mkdirat(directory.fd(), name, Mode::RWXU).map_err(failed)?;
         let fd = directory.subdirectory(name)?.ok_or_else(|| failed(Errno::NOENT))?;
+        if !is_new_directory(&fd).map_err(failed)? {
+            return Err(failed(Errno::EXIST));
+        }
         Ok(Self { fd, name: name.to_owned(), files: 0 })
     }
 

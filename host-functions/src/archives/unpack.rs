@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use host_access::{AccessRequest, DenialRule, NodePath};
 use host_base::error::HostCallError;
 use host_base::files::resolved_path::ResolvedPath;
-use host_base::files::takeover::inherits_foreign_access_list;
+use host_base::files::takeover::{inherits_foreign_access_list, is_new_directory};
 use host_base::tree::protected::ObjectImpact;
 use host_drivers::archives::DIRECTORY_MODE;
 use host_drivers::archives::listing::{ListedMember, Listing, parse, wit_name};
@@ -287,6 +287,10 @@ fn open_or_create(
     let failed = |errno| resolved.failed("creating", errno);
     rustix::fs::mkdirat(&resolved.parent, &resolved.name, Mode::RWXU).map_err(failed)?;
     let directory = OpenDirectory::open(resolved)?.ok_or_else(|| failed(Errno::NOENT))?;
+    if !is_new_directory(directory.fd()).map_err(failed)? {
+        return Err(failed(Errno::EXIST));
+    }
+
     let ownership = Ownership {
         owner: archive.owner,
         group: archive.group,

@@ -7,7 +7,9 @@ use host_base::files::atomic_replace::{StagedObject, staging_name_taken_error};
 use host_base::files::new_mode::mode_of_new;
 use host_base::files::object::FileHandle;
 use host_base::files::resolved_path::ResolvedPath;
-use host_base::files::takeover::{clear_access_lists, inherits_foreign_access_list};
+use host_base::files::takeover::{
+    clear_access_lists, inherits_foreign_access_list, is_new_directory,
+};
 use host_base::tree::resolve::{self, OPEN_DIRECTORY_FLAGS, PathTarget};
 use rustix::fd::AsFd as _;
 use rustix::fs::Mode;
@@ -139,7 +141,7 @@ impl HostContext {
         let directory =
             rustix::fs::openat(&resolved.parent, name, OPEN_DIRECTORY_FLAGS, Mode::empty())
                 .map_err(|errno| resolved.failed("opening the staged directory next to", errno))?;
-        if !staging.is_same_object(&directory) {
+        if !staging.is_same_object(&directory) || is_new_directory(&directory) != Ok(true) {
             return Err(replaced(resolved));
         }
         let mode = match attributes.mode {

@@ -3,7 +3,7 @@
 
 use runtime_machine::mounts::path_of;
 use rustix::fd::{AsFd, BorrowedFd};
-use rustix::fs::{FileType, Stat, XattrFlags};
+use rustix::fs::{Dir, FileType, Stat, XattrFlags};
 use rustix::io::Errno;
 
 use super::extended::{ACCESS_LIST, DEFAULT_ACCESS_LIST, MAX_BYTES};
@@ -17,6 +17,20 @@ const NAMED_TAGS: [u8; 2] = [0x02, 0x08];
 /// Returns true for root and the user of this process.
 fn is_root_or_current_user(user: u32) -> bool {
     user == 0 || user == rustix::process::geteuid().as_raw()
+}
+
+/// Returns true if an open directory can be the one that this process has just made. A user who can write its parent may
+/// have put their own directory under that name, or a closed one of root.
+pub fn is_new_directory(directory: impl AsFd) -> Result<bool, Errno> {
+    if rustix::fs::fstat(&directory)?.st_uid != rustix::process::geteuid().as_raw() {
+        return Ok(false);
+    }
+    for entry in Dir::read_from(&directory)? {
+        if !matches!(entry?.file_name().to_bytes(), b"." | b"..") {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Returns true if an object of another user gets a new owner.
