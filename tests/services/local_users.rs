@@ -267,6 +267,7 @@ fn secret_stays_closed_under_any_name() {
         )
     };
     let hers = r#"owner = "mallory""#;
+    node.machine.shell("cd /root/site; mkdir public; tar -cf a.tar public");
     for (site, attack) in [
         (
             secret("a", "")
@@ -280,6 +281,12 @@ fn secret_stays_closed_under_any_name() {
                 + &secret("closed/a", r#"mode = "0644""#)
                 + &directory("cache", hers),
             "rmdir cache; mv closed cache",
+        ),
+        (
+            directory("closed", r#"mode = "0700""#)
+                + &secret("closed/a", r#"mode = "0644""#)
+                + &resource("archive", "a", r#"path = "/srv/site"; source = "a.tar""#),
+            "rmdir public; mv closed public",
         ),
     ] {
         node.machine.shell("rm -rf /srv/site/*");

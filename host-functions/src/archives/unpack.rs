@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use host_access::{AccessRequest, DenialRule, NodePath};
+use host_access::{AccessRequest, Attributes, DenialRule, NodePath};
 use host_base::error::HostCallError;
 use host_base::files::resolved_path::ResolvedPath;
 use host_base::files::takeover::{inherits_foreign_access_list, is_new_directory};
@@ -102,8 +102,13 @@ impl HostContext {
             });
         match prepared {
             Ok(prepared) => {
-                let placed =
-                    install_members(&directory, staging, &prepared, archive, &selected, obsolete);
+                let placed = remove_members(&directory, obsolete.iter().map(String::as_str))
+                    .and_then(|()| {
+                        self.install_members(
+                            request, &directory, &staging, &prepared, archive, &selected,
+                        )
+                    })
+                    .and_then(|()| staging.remove(&directory));
                 // Any other error would say that nothing has changed.
                 placed.map_err(|error| HostCallError::Other(error.to_string()))
             }
@@ -113,6 +118,69 @@ impl HostContext {
                 Err(error)
             }
         }
+    }
+
+    /// Puts the selected members in place.
+    fn install_members(
+        &mut self,
+        request: &AccessRequest,
+        directory: &OpenDirectory,
+        staging: &StagingDirectory,
+        prepared: &StagedArchive,
+        archive: &Archive,
+        selected: &BTreeSet<&str>,
+    ) -> Result<(), HostCallError> {
+        let is_link = |member: &ListedMember| matches!(member, ListedMember::HardLink { .. });
+        let all =
+            || prepared.members.iter().filter(|(name, member)| is_placed(name, member, selected));
+        // A link comes after the file that it is a name of.
+        for (name, member) in all()
+            .filter(|(_, member)| !is_link(member))
+            .chain(all().filter(|(_, member)| is_link(member)))
+        {
+            let failed = |errno| directory.failed("replacing", name, errno);
+            let (parent, last) = directory.parent(name)?.ok_or_else(|| failed(Errno::NOENT))?;
+            let ownership = ownership(directory, name, archive)?;
+            let placed = match member {
+                ListedMember::Directory { mode } => {
+                    match rustix::fs::mkdirat(&parent, last, Mode::RWXU) {
+                        Ok(()) | Err(Errno::EXIST) => {
+                            let subdirectory = directory
+                                .subdirectory(name)?
+                                .ok_or_else(|| failed(Errno::NOTDIR))?;
+                            let stat = rustix::fs::fstat(&subdirectory).map_err(failed)?;
+                            let resolved = ResolvedPath {
+                                parent: parent.into(),
+                                name: last.into(),
+                                display_path: directory.path(name),
+                            };
+                            let desired = Attributes {
+                                owner: ownership.owner,
+                                group: ownership.group,
+                                mode: Some(*mode),
+                            };
+                            self.authorize_secret_exposure(request, &resolved, &stat, desired)?;
+                            ownership.set(subdirectory.as_fd(), *mode)
+                        }
+                        Err(errno) => Err(errno),
+                    }
+                }
+                ListedMember::File { .. } => match prepared.files.get(name) {
+                    Some(staged) => staging.put(staged, parent.as_fd(), last),
+                    None => Err(Errno::NOENT),
+                },
+                ListedMember::Symlink { target } => {
+                    staging.put_symlink(target, ownership, parent.as_fd(), last)
+                }
+                ListedMember::HardLink { file } => {
+                    let (from, file) =
+                        directory.parent(file)?.ok_or_else(|| failed(Errno::NOENT))?;
+                    staging.put_hard_link((from.as_fd(), file), parent.as_fd(), last)
+                }
+            };
+            placed.map_err(failed)?;
+        }
+        directory.sync()
     }
 
     /// Checks what the archive really puts at `path`. The guest's list of members says neither all names nor their kinds.
@@ -324,53 +392,4 @@ fn is_placed(name: &str, member: &ListedMember, selected: &BTreeSet<&str>) -> bo
         }
         _ => !name.is_empty() && selected.contains(name),
     }
-}
-
-/// Changes the directory: removes the obsolete members, and puts the others in place.
-fn install_members(
-    directory: &OpenDirectory,
-    staging: StagingDirectory,
-    prepared: &StagedArchive,
-    archive: &Archive,
-    selected: &BTreeSet<&str>,
-    obsolete: &[String],
-) -> Result<(), HostCallError> {
-    remove_members(directory, obsolete.iter().map(String::as_str))?;
-    let is_link = |member: &ListedMember| matches!(member, ListedMember::HardLink { .. });
-    let all = || prepared.members.iter().filter(|(name, member)| is_placed(name, member, selected));
-    // A link comes after the file that it is a name of.
-    for (name, member) in all()
-        .filter(|(_, member)| !is_link(member))
-        .chain(all().filter(|(_, member)| is_link(member)))
-    {
-        let failed = |errno| directory.failed("replacing", name, errno);
-        let (parent, last) = directory.parent(name)?.ok_or_else(|| failed(Errno::NOENT))?;
-        let ownership = ownership(directory, name, archive)?;
-        let placed = match member {
-            ListedMember::Directory { mode } => {
-                match rustix::fs::mkdirat(&parent, last, Mode::RWXU) {
-                    Ok(()) | Err(Errno::EXIST) => {
-                        let subdirectory =
-                            directory.subdirectory(name)?.ok_or_else(|| failed(Errno::NOTDIR))?;
-                        ownership.set(subdirectory.as_fd(), *mode)
-                    }
-                    Err(errno) => Err(errno),
-                }
-            }
-            ListedMember::File { .. } => match prepared.files.get(name) {
-                Some(staged) => staging.put(staged, parent.as_fd(), last),
-                None => Err(Errno::NOENT),
-            },
-            ListedMember::Symlink { target } => {
-                staging.put_symlink(target, ownership, parent.as_fd(), last)
-            }
-            ListedMember::HardLink { file } => {
-                let (from, file) = directory.parent(file)?.ok_or_else(|| failed(Errno::NOENT))?;
-                staging.put_hard_link((from.as_fd(), file), parent.as_fd(), last)
-            }
-        };
-        placed.map_err(failed)?;
-    }
-    directory.sync()?;
-    staging.remove(directory)
 }

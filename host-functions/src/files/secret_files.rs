@@ -163,7 +163,7 @@ impl HostContext {
 
     /// Fails if the file holds a secret that stays in it, and the module may not give it this mode
     /// or another owner.
-    pub(super) fn authorize_secret_exposure(
+    pub(crate) fn authorize_secret_exposure(
         &mut self,
         request: &AccessRequest,
         resolved: &ResolvedPath,
