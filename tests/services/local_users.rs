@@ -238,6 +238,11 @@ fn moved_secret_gets_no_new_readers() {
         resource("file", "b", r#"path = "/srv/site/data/log"; owner = "mallory""#),
         resource("file", "b", r#"path = "/srv/site/data/log"; mode = "0644""#),
         resource("permissions", "b", r#"path = "/srv/site/data"; owner = "mallory""#),
+        resource(
+            "file",
+            "b",
+            r#"path = "/srv/copy"; node_source = "/srv/site/data/log"; mode = "0644""#,
+        ),
     ] {
         let _ = node.manifest("apply", &secret).success();
         mallory(&node, "cd /srv/site; mkdir -p data; mv -f a data/log");
@@ -245,7 +250,7 @@ fn moved_secret_gets_no_new_readers() {
             &node.manifest("apply", &(secret.clone() + &opening)).exits_with(1),
             "holds a secret",
         );
-        assert_eq!(mallory(&node, "cat /srv/site/data/log"), "");
+        assert_eq!(mallory(&node, "cat /srv/site/data/log /srv/copy"), "");
     }
 }
 

@@ -120,6 +120,10 @@ impl HostContext {
             self.replace_permissions(permissions);
             return Ok(AssetName::Plain(digest));
         }
+        // The manifest has chosen the readers of the copy for another file.
+        if self.has_moved_secret(&resolved, &stat)? {
+            return Err(self.deny(request, DenialRule::SecretExposed));
+        }
         // The secret may be that of another manifest. With `code`, this manifest is root anyway.
         let files = &self.permissions().grant.files;
         if let Some(SecretFile { path, .. }) = &mark

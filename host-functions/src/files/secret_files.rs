@@ -215,7 +215,7 @@ impl HostContext {
 
     /// Returns true if the object is a secret that another user could have moved here, or a closed
     /// directory with one.
-    fn has_moved_secret(
+    pub(super) fn has_moved_secret(
         &self,
         resolved: &ResolvedPath,
         stat: &Stat,
