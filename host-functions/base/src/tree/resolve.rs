@@ -112,12 +112,12 @@ pub fn open(root: &Root, path: &[u8], flags: OFlags) -> Result<PathTarget, HostC
 }
 
 /// Returns each directory and link on the way to `path`, and last the object itself. Whoever can replace one of them can
-/// redirect the path. The list ends early at a link that may not be followed.
+/// redirect the path. Like a program, the walk follows each link.
 pub fn steps_to(root: &Root, path: &[u8]) -> Vec<Vec<u8>> {
     let mut links = 0;
-    let mut walk = Walk::new(root, path, &mut links);
+    let mut walk = Walk { follows_users: true, ..Walk::new(root, path, &mut links) };
     // A link to `.` or `..` ends at an earlier step.
-    if let Ok(WalkOutcome::Path(end)) = walk.run()
+    if let Ok(WalkOutcome::Path(end)) = walk.expand()
         && walk.visited.last() != Some(&end)
     {
         walk.visited.push(end);

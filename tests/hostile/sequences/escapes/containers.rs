@@ -201,3 +201,17 @@ fn undo_starts_no_container_behind_moved_link() {
 
     assert!(!world.machine.shell("docker exec shop cat /mounted/key || true").contains("canary"));
 }
+
+#[test]
+fn mount_behind_user_link_is_protected() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.shell(
+        "cd /data/0/app/own; ln -s dir current; chown -h mallory current
+        docker create -v $PWD/current:/mounted:ro localhost/web:1",
+    );
+
+    let link = file("own/dir", r#"ensure = "symlink"; target = "data"; force = true"#);
+
+    assert_contains(&world.apply(&link, "").exits_with(1), "could redirect the mount");
+    world.machine.shell("test ! -L /data/0/app/own/dir");
+}
