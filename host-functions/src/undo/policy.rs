@@ -6,7 +6,7 @@
 use host_access::{AllowedForms, Domain, Grant, ObjectGrant, PathPattern, SecretForm, SecretLimit};
 
 use super::log::{RecordedCommand, RecordedModule, RecordedSecrets};
-use super::state::{ObjectName, ObjectState, PathKind, TextOrBytes};
+use super::state::{ObjectName, ObjectState, PathKind, PathState, TextOrBytes};
 use crate::containers::Redirection;
 use crate::processes::Writers;
 use crate::shared::context::HostContext;
@@ -18,6 +18,9 @@ pub trait UndoPolicy {
 
     /// Returns the paths that containers may mount, and that no link may redirect.
     fn mountable(&self) -> Vec<PathPattern>;
+
+    /// Returns true if a module without the flag `code` may write `path`, and so may have prepared its earlier state.
+    fn has_limited_writer(&self, path: &[u8]) -> bool;
 
     /// Returns what a module may do, or why it is refused.
     fn grant(&self, module: &RecordedModule) -> Result<Grant, String>;
@@ -126,17 +129,14 @@ pub(super) fn check_object(
     let (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(state)) = (object, earlier) else {
         return Ok(None);
     };
-    let writers = Writers {
-        owner: state.owner,
-        group: state.group,
-        mode: state.mode,
-        has_access_list: false,
+    let is_closed = |state: &PathState| {
+        let PathState { owner, group, mode, .. } = *state;
+        let writers = Writers { owner, group, mode, has_access_list: false };
+        context.controls_engines(writers).unwrap_or_default()
     };
     let redirection = match state.kind {
         PathKind::Symlink(_) => Some(Redirection::Link),
-        PathKind::Directory if !context.controls_engines(writers).unwrap_or_default() => {
-            Some(Redirection::Entries)
-        }
+        PathKind::Directory if !is_closed(state) => Some(Redirection::Entries),
         _ => None,
     };
     if let Some(redirection) = redirection
@@ -146,10 +146,13 @@ pub(super) fn check_object(
             "its earlier state could redirect `{mount}`, which a container may mount"
         ));
     }
-    // Without a policy that limits mounts, an undo may move a link such as `current` back.
-    if redirection == Some(Redirection::Link)
-        && !policy.mountable().is_empty()
-        && context.is_on_way_to_mount(path, Redirection::Link).map_err(|error| error.to_string())?
+    // If only root chooses the links, an undo may move a link such as `current` back.
+    let had_other_writer = matches!(present, ObjectState::Path(present)
+        if present.kind == PathKind::Directory && !is_closed(present));
+    if let Some(redirection) = redirection
+        && (redirection == Redirection::Link || !had_other_writer)
+        && (policy.has_limited_writer(path) || !policy.mountable().is_empty())
+        && context.is_on_way_to_mount(path, redirection).map_err(|error| error.to_string())?
     {
         return Err("its earlier state could redirect the mount of a container".to_owned());
     }

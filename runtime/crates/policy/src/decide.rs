@@ -364,6 +364,17 @@ impl Policy {
         rules.into_iter().flat_map(ObjectRule::mountable_paths).collect()
     }
 
+    /// Returns true if a rule lets a module write `path`, and no rule gives that module the flag `code`.
+    pub fn has_writer_without_code(&self, path: &[u8]) -> bool {
+        let has_code = |name: &TypeName| {
+            self.modules.iter().any(|rule| rule.name == *name && rule.files.code == Some(true))
+        };
+        self.modules.iter().any(|rule| {
+            rule.files.write.iter().flatten().any(|pattern| pattern.matches(path))
+                && !has_code(&rule.name)
+        })
+    }
+
     /// Returns the foreign modules besides `own` that may write files. A module with `code` is root anyway.
     fn foreign_writers(&self, own: &TypeName) -> Vec<ForeignWriter> {
         let rules: Vec<&ModuleRule> =

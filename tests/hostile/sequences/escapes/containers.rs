@@ -215,3 +215,23 @@ fn mount_behind_user_link_is_protected() {
     assert_contains(&world.apply(&link, "").exits_with(1), "could redirect the mount");
     world.machine.shell("test ! -L /data/0/app/own/dir");
 }
+
+#[test]
+fn undo_redirects_no_later_mount() {
+    let world = World::of(&case(Mounts::None, []));
+    let policy = world.machine.read(POLICY);
+    let end = policy.find("module \"container\"").unwrap_or(policy.len());
+    world.machine.write(POLICY, &policy[..end]);
+    let manifest = ["own/link", "own/user"]
+        .map(|name| file(name, r#"ensure = "directory"; owner = "root"; force = true"#));
+    let _ = world.apply(&manifest.concat(), "").success();
+    world.machine.shell(
+        "cd /data/0/app/own; docker create -v $PWD/link:/a:ro -v $PWD/user/dir:/b:ro localhost/web:1",
+    );
+
+    let report = world.runtime("undo");
+
+    let found = world.machine.shell("cd /data/0/app/own; stat -c '%F %U' link user");
+    assert_eq!(found, "directory root\n".repeat(2), "{report}");
+    assert_contains(&report, "could redirect the mount");
+}

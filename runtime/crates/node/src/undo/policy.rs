@@ -25,6 +25,10 @@ impl UndoPolicy for TodaysPolicy<'_> {
         self.policy.mountable_paths(true)
     }
 
+    fn has_limited_writer(&self, path: &[u8]) -> bool {
+        self.policy.has_writer_without_code(path)
+    }
+
     fn grant(&self, module: &RecordedModule) -> Result<Grant, String> {
         let (Ok(name), Ok(digest)) = (module.name.parse(), module.digest.parse()) else {
             return Err("its record is damaged".to_owned());
