@@ -73,6 +73,18 @@ impl PathState {
         self.extended.iter().find(|(name, _)| name.0 == ACCESS_LIST).map(|(_, list)| &list.0[..])
     }
 
+    /// Returns true if a user can enter a directory with this state, but not with the `other` one.
+    pub(crate) fn lets_more_enter_than(&self, other: &Self) -> bool {
+        let has_new_owner = self.owner != other.owner && self.owner != 0;
+        let has_new_group = self.mode & 0o010 != 0
+            && self.group != 0
+            && (self.group != other.group || other.mode & 0o010 == 0);
+        let has_new_list = self.access_list().is_some_and(names_accounts)
+            && self.access_list() != other.access_list();
+        other.mode & 0o001 == 0
+            && (self.mode & 0o001 != 0 || has_new_owner || has_new_group || has_new_list)
+    }
+
     fn has_capabilities(&self) -> bool {
         self.extended.iter().any(|(name, _)| name.0 == CAPABILITY)
     }

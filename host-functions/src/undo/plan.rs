@@ -13,7 +13,7 @@ use super::access::{self, Revocation};
 use super::log::{ChangedObject, Log, UndoAction};
 use super::other_accounts::LostLogin;
 use super::policy::{self, UndoPolicy};
-use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
+use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, PathState, TextOrBytes};
 use super::time::{STEP_TIMEOUT, UsedTime};
 use super::validators;
 use crate::accounts::ways_in::lists_ssh_keys;
@@ -640,10 +640,10 @@ impl Planner<'_> {
                     PathKind::Special => Some("it was a device, a pipe or a socket".to_owned()),
                     PathKind::Symlink(_) => None,
                     PathKind::Directory
-                        if let Some(secret) = self.opened_secret(path, present, state.mode) =>
+                        if let Some(secret) = self.opened_secret(path, present, state) =>
                     {
                         Some(format!(
-                            "every user could then read the secret `{}`",
+                            "more users could then read the secret `{}`",
                             host_access::text::escape_bytes(&secret)
                         ))
                     }
@@ -665,9 +665,14 @@ impl Planner<'_> {
         }
     }
 
-    /// Returns a secret of another run that only the present mode of `directory` protects.
-    fn opened_secret(&self, directory: &[u8], present: &ObjectState, mode: u32) -> Option<Vec<u8>> {
-        if !matches!(present, ObjectState::Path(present) if mode & !present.mode & 0o001 != 0) {
+    /// Returns a secret of another run that only the present owner, group and mode of `directory` protect.
+    fn opened_secret(
+        &self,
+        directory: &[u8],
+        present: &ObjectState,
+        earlier: &PathState,
+    ) -> Option<Vec<u8>> {
+        if !matches!(present, ObjectState::Path(present) if earlier.lets_more_enter_than(present)) {
             return None;
         }
         let is_of_this_run = |path: &Vec<u8>| {

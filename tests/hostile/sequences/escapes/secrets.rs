@@ -289,3 +289,29 @@ fn secret_depends_on_no_directory_of_module() {
     let _ = world.apply(&secret("0640"), "").success();
     assert_contains(&world.apply(&secret("0644"), "").exits_with(1), "a directory above it");
 }
+
+#[test]
+fn undo_opens_no_directory_of_secret() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.write(POLICY, OPEN_POLICY);
+    let named =
+        |name: &str, resource: String| format!("manifest {{ name = \"{name}\" }}\n{resource}");
+
+    for (name, earlier) in [("a", "-m 755"), ("b", "-m 750 -g mallory"), ("c", "-m 700 -o mallory")]
+    {
+        world.machine.shell(&format!("install -d {earlier} /data/0/app/{name}"));
+        let closed = r#"ensure = "directory"; owner = "root"; group = "root"; mode = "0700""#;
+        let _ = world.apply(&named(name, file(name, closed)), "").success();
+        let secret =
+            file(&format!("{name}/key"), r#"content = sensitive("hunter2"); mode = "0644""#);
+        let _ = world.apply(&named(&format!("key-{name}"), secret), "").success();
+
+        let report = world.runtime(&format!("undo --owner {name}"));
+
+        assert_contains(&report, "could then read the secret");
+        let _ = world
+            .machine
+            .check(&format!("runuser -u mallory cat /data/0/app/{name}/key"))
+            .exits_with(1);
+    }
+}
