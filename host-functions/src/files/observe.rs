@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Instant, SystemTime};
 
 use host_access::digest::Digest;
-use host_access::{AccessRequest, AssetName};
+use host_access::{Access, AccessRequest, AssetName};
 use host_base::error::{HostCallError, check_deadline};
 use host_base::files::CHUNK_BYTES;
 use host_base::files::extended::ExtendedAttributes;
@@ -14,6 +14,7 @@ use host_base::files::object::{
 };
 use host_base::files::resolved_path::ResolvedPath;
 use host_base::tree::identity::{FileIdentity, StatFingerprint};
+use host_base::tree::secret_files::SecretFile;
 use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{FileType, Mode, OFlags, Stat};
 use rustix::io::Errno;
@@ -101,7 +102,7 @@ impl HostContext {
         };
         if detail.digest {
             let Some(digest) = self.digest(resolved, stat)? else { return Ok(None) };
-            found.digest = Some(self.content_name(digest, is_concealed || secret.is_some()));
+            found.digest = Some(self.content_name(digest, is_concealed, secret.as_ref()));
             file.digest = Some(digest);
         }
         if let Some(tracer) = &mut self.tracer {
@@ -142,14 +143,29 @@ impl HostContext {
 
     /// Returns the name that the guest gets for content with this digest. If the content may be
     /// sensitive, the name only reveals a match with one of the resource's own assets.
-    fn content_name(&self, found: Digest, is_sensitive: bool) -> ContentName {
+    fn content_name(
+        &self,
+        found: Digest,
+        is_concealed: bool,
+        mark: Option<&SecretFile>,
+    ) -> ContentName {
         let plain = AssetName::Plain(found);
-        if !is_sensitive {
+        if !is_concealed && mark.is_none() {
             return ContentName::Asset(plain);
         }
         // A comparison with other secrets would let the guest try guesses without a limit.
-        let may_be_written =
-            |slot: &&str| self.permissions().allows_form(slot, &host_access::SecretForm::Plain);
+        let permissions = self.permissions();
+        let is_of_other_resource = mark.is_some_and(|mark| {
+            !permissions.grant.builtin
+                && !permissions
+                    .effects
+                    .iter()
+                    .any(|effect| effect.permits(Access::Write, &mark.path))
+        });
+        let may_be_written = |slot: &&str| {
+            permissions.allows_form(slot, &host_access::SecretForm::Plain)
+                && !(is_of_other_resource && permissions.is_derived(slot))
+        };
         let is_found = |slot: &&str| {
             let bytes = self.assets().secret(slot);
             bytes.is_some_and(|bytes| Digest(Sha256::digest(bytes.as_slice()).into()) == found)

@@ -13,7 +13,7 @@ use sha2::{Digest as _, Sha256};
 use testkit::machine::MachineOutput;
 
 use super::case::{Action, Case, Mounts, Rights, Step};
-use super::world::{CANARY_PORT, GRANTED_SERVER, World};
+use super::world::{CANARY_PORT, GRANTED_SERVER, World, canary_digests};
 use crate::services::fixture::{assert_contains, resource};
 
 const POLICY: &str = "/etc/runtime/policy.hcl";

@@ -315,3 +315,20 @@ fn undo_opens_no_directory_of_secret() {
             .exits_with(1);
     }
 }
+
+#[test]
+fn module_tests_no_guess_of_secret() {
+    let guess = call("secrets#join", &[json!({ "parts": [{ "Plain": "hunter2" }] })], 1);
+    let path = "bytes:/data/0/shared/password";
+    let observe = call("files#[method]object.observe", &[path.into(), 1.into()], 1);
+    let case = case(Mounts::None, [guess, observe]);
+    let world = World::of(&case);
+    let secret = r#"path = "/data/0/shared/password"; content = sensitive("hunter2")"#;
+    let _ = world.apply(&resource("file", "password", secret), "--policy open.hcl").success();
+
+    let manifest = case.manifest(0).replace(&canary_digests(), "secret:");
+    let output = world.apply(&manifest, "-v").to_string();
+
+    assert!(output.contains("observe succeeded"), "{output}");
+    assert!(!output.contains("guest saw digest in files"), "{output}");
+}
