@@ -760,9 +760,13 @@ impl<'l> Selection<'l> {
         let holdings = view.holdings(None, None)?;
         undo.keep_programs_of_shared_directories(|directory| {
             let holding = holdings.iter().find(|holding| {
+                let key = holding.held.claim.key.0.as_slice();
+                let is_in_tree = key
+                    .strip_suffix(b"/**")
+                    .is_some_and(|tree| host_access::is_beneath(directory, tree));
                 holding.owner != self.target.header.owner
                     && holding.held.claim.domain == host_access::PATH
-                    && host_access::is_beneath(&holding.held.claim.key.0, directory)
+                    && (is_in_tree || host_access::is_beneath(key, directory))
             });
             holding.map(|holding| holding.owner.to_string())
         });
