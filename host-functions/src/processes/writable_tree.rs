@@ -157,7 +157,7 @@ impl HostContext {
             return Err(refusal(path, "has a set-ID bit or capabilities"));
         }
         // The sandbox hides a secret at its own path. But the program can open its directory to others, or rename a subdirectory.
-        let stays_hidden = stat.st_mode & 0o004 == 0
+        let stays_hidden = stat.st_mode & 0o044 == 0
             && stat.st_nlink == 1
             && is_at_top
             && self.node().secret_files().at(self.node().root(), entry).is_some();
