@@ -7,6 +7,7 @@ pub(crate) mod undo;
 
 use std::fs::File;
 use std::io::{ErrorKind, Read as _};
+use std::os::fd::AsRawFd as _;
 use std::sync::Arc;
 
 use host_access::objects::http::UNIX_ORIGIN;
@@ -18,7 +19,7 @@ use host_base::tcp_server::TcpServer;
 use host_base::tree::resolve::{self, PathTarget};
 use host_drivers::transport::{FixedAddresses, UnixConnector};
 use memchr::memmem;
-use rustix::fs::OFlags;
+use rustix::fs::{FileType, Mode, OFlags};
 use ureq::http::{HeaderName, HeaderValue, Request};
 use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, TlsProvider, parse_pem};
 use ureq::unversioned::transport::DefaultConnector;
@@ -119,15 +120,27 @@ impl HostContext {
             return Ok(found.iter().map(|der| Certificate::from_der(der).to_owned()).collect());
         };
         let unusable = || HostCallError::invalid(format!("`{ca_file}` holds no certificate"));
-        let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY;
         let PathTarget::Opened { fd, path } =
-            resolve::open(self.node().root(), ca_file.as_bytes(), flags)?
+            resolve::open(self.node().root(), ca_file.as_bytes(), OFlags::PATH)?
         else {
             return Err(unusable());
         };
         self.authorize_resolved(access, &path)?;
+
+        // Opening a pipe or a device can have an effect.
+        if !rustix::fs::fstat(&fd).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file())
+        {
+            return Err(unusable());
+        }
+        let by_descriptor = format!("/proc/self/fd/{}", fd.as_raw_fd());
+        let file =
+            rustix::fs::open(by_descriptor, OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty());
+
         let mut text = Vec::new();
-        File::from(fd).take(MAX_CA_FILE_BYTES).read_to_end(&mut text).map_err(|_| unusable())?;
+        File::from(file.map_err(|_| unusable())?)
+            .take(MAX_CA_FILE_BYTES)
+            .read_to_end(&mut text)
+            .map_err(|_| unusable())?;
         let certificates = parse_pem(&text).map_while(Result::ok).filter_map(|item| match item {
             PemItem::Certificate(certificate) => Some(certificate),
             _ => None,
