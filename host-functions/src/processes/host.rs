@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use container_settings::Engine;
 use host_access::text::{escape, truncate};
-use host_access::{AccessRequest, NodePath, ProgramInputs, TCP};
+use host_access::{Access, AccessRequest, DenialRule, NodePath, ProgramInputs, TCP};
 use host_base::error::HostCallError;
 use host_base::native::spec::{BLOCKED_NAMESPACES, BLOCKED_NETWORK, BLOCKED_PROCESSES};
 use host_base::native::{PrivateCopy, ProcessReport, ProcessStatus};
@@ -26,7 +26,15 @@ impl wit::Host for HostContext {
         let mut command = self.command(command)?;
         let directories = command.writes.take().unwrap_or_default();
         for directory in &directories {
-            self.authorize(&requests::query(&command, self.inputs(&command)?))?;
+            let request = requests::query(&command, self.inputs(&command)?);
+            self.authorize(&request)?;
+            // The result would show what exists outside the grant.
+            let grant = &self.permissions().grant;
+            if !grant.builtin && !grant.files.may_write(directory.as_bytes(), true) {
+                let path = directory.as_bytes().to_vec();
+                let rule = DenialRule::NotGranted { access: Access::Write, path, beneath: true };
+                return Err(self.deny(&request, rule));
+            }
             self.require_control(&command, directory)?;
         }
         // A built-in type knows what its own programs need, and they run faster without the watch.
