@@ -222,12 +222,13 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
     Ok(state)
 }
 
-/// Returns the files of the last run, if it managed the same directory.
+/// Returns the files of the last run, if it managed the same directory and has not deleted them.
 fn last_run_record(desired: &Desired, context: &Context) -> Option<Record> {
     let prior = context.prior.as_ref()?;
     let inputs: Desired = json::parse(&prior.inputs).ok()?;
     let record: Record = json::parse(prior.observed.as_ref()?).ok()?;
-    (inputs.path == desired.path).then_some(record)
+    let was_deleted = inputs.ensure() == Presence::Absent && desired.ensure() == Presence::Present;
+    (inputs.path == desired.path && !was_deleted).then_some(record)
 }
 
 pub const REASON_MISSING: &str = "does not exist";
