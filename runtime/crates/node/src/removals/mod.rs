@@ -285,12 +285,16 @@ impl Planner<'_> {
             match decide(&departure) {
                 Fate::Delete => {
                     // The second name of a part may find its successor, which is no change by hand.
-                    let has_two_names = |Deletion { resource, .. }: &Deletion| {
+                    let has_two_names = |resource: &Resource| {
                         resource.claims.len() > 1
                             && old_objects::has_single_part(admitted, resource)
                     };
-                    let is_replaced = object.recorded.removal.successor.is_some()
-                        && deletions.last().is_some_and(has_two_names);
+                    let is_replaced =
+                        object.recorded.removal.successor.as_ref().is_some_and(|id| {
+                            let new = admitted.catalog.resources.iter().find(|new| new.id == *id);
+                            let old = deletions.last().map(|deletion| &deletion.resource);
+                            old.into_iter().chain(new).any(has_two_names)
+                        });
                     if is_replaced || survey.is_restored_tree(object) {
                         kept.untouched.insert(id.clone());
                     }
