@@ -360,13 +360,16 @@ impl<'r> Survey<'r> {
     fn changed_by_hand(&self, object: Undeclared<'_>) -> impl Fn(&[u8]) -> bool + use<'_, 'r> {
         // An old object or a part has had the address of its successor.
         let removal = &object.recorded.removal;
-        let last = self.times.last_converged(
-            &[object.id]
-                .into_iter()
-                .chain(&removal.successor)
-                .chain(&removal.former_addresses)
-                .collect::<Vec<_>>(),
-        );
+        let addresses: Vec<_> = [object.id]
+            .into_iter()
+            .chain(&removal.successor)
+            .chain(&removal.former_addresses)
+            .collect();
+        // While the deletion of a part waits, its successor may write the file.
+        let shares_file = object.claims.iter().all(|claim| {
+            claim.is_on_part_of_file() && self.contents.iter().any(|other| other.key == claim.key)
+        });
+        let last = self.times.last_converged(&addresses, shares_file);
         let (converged, was_repair) = last.unwrap_or_default();
 
         // The undo of a repair brings the edit back.

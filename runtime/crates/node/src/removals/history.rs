@@ -7,7 +7,7 @@ use host_access::PATH;
 use runtime_model::catalog::{Catalog, Claim};
 use runtime_model::ids::RunId;
 use runtime_model::ids::{OwnerName, ResourceId};
-use runtime_model::report::{Outcome, ResourceReport};
+use runtime_model::report::{Outcome, OutcomeClass, ResourceReport};
 use runtime_state::{ClaimHolding, MAX_STORED_RUNS, RunKind, StateView};
 
 use crate::error::NodeError;
@@ -70,14 +70,22 @@ impl<'v> RunTimes<'v> {
     }
 
     /// Returns the end of the last apply in which a resource has converged, and whether that apply has corrected drift.
-    /// In each report, the first of its `addresses` counts.
-    pub(super) fn last_converged(&self, addresses: &[&ResourceId]) -> Option<(i64, bool)> {
+    /// In each report, the first of its `addresses` counts. If they all `share_file`, an address that had no turn does not.
+    pub(super) fn last_converged(
+        &self,
+        addresses: &[&ResourceId],
+        share_file: bool,
+    ) -> Option<(i64, bool)> {
+        let counts = |resource: &&ResourceReport| {
+            !share_file || resource.outcome.class() != OutcomeClass::Blocked
+        };
+
         self.runs.iter().filter(|(_, kind, _)| *kind == RunKind::Apply).find_map(
             |(run, _, time)| {
                 let report = stored_report::decode(run, &self.view.report(run).ok()??).ok()?;
-                let resource = addresses
-                    .iter()
-                    .find_map(|id| report.resources.iter().find(|resource| resource.id == **id))?;
+                let resource = addresses.iter().find_map(|id| {
+                    report.resources.iter().find(|resource| resource.id == **id).filter(counts)
+                })?;
                 matches!(resource.outcome, Outcome::Changed | Outcome::Unchanged)
                     .then_some((*time.end(), resource.drift))
             },
