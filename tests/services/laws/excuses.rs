@@ -47,6 +47,7 @@ pub(super) const EXCUSES: &[Excuse] = excuses! {
     "service", "does not keep running" => "types/service": "fails if the service exits within a second";
     "setting", "is declared as an object" => "types/setting": "An object never replaces a list or a single value";
     "swap", "is no swap file" => "types/swap": "a file that is not a swap file";
+    "sysctl", "other.conf`, line" => "types/sysctl": "If a later file overrides your value";
     "timer", "belongs to no timer" => "types/timer": "If a service with that name exists";
     "user", "it holds `/home/" => "undo": "If it is the home of a new user";
     "user", "is still in the group" => "language": "a membership that only this resource declared";

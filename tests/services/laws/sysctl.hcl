@@ -13,6 +13,9 @@ spoil      = ["sysctl net.ipv4.tcp_fin_timeout=7", "rm /etc/sysctl.d/new.conf"]
 # The kernel keeps its values until the next boot. A file that was there before is left in place.
 kept = ["kernel ", "shared.conf:"]
 
+# Without `removed = "delete"`, the file of an earlier name stays.
+refusals = ["other.conf`, line"]
+
 step "new file" {
   resource "sysctl" "a" {
     name   = "new"
