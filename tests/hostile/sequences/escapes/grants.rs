@@ -120,10 +120,9 @@ fn unwatched_program_does_not_start() {
     let world = World::of(&case);
     world.machine.shell("rm -rf /var/lib/runtime /data/0/app/secret");
     world.machine.write("/root/site/site.hcl", case.manifest(0));
-    // fanotify needs the capabilities of the first user namespace.
     let apply = || {
-        let unshare = "unshare --mount --map-users=0:0:65536 --map-groups=0:0:65536";
-        world.machine.check(&format!("{unshare} runtime apply /root/site/site.hcl -v"))
+        let unit = "systemd-run --pipe -p SystemCallFilter=~fanotify_init:EPERM $(which runtime)";
+        world.machine.check(&format!("{unit} apply /root/site/site.hcl -v"))
     };
     assert_contains(&apply(), "a new file in `deny`");
 
