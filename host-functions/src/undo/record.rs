@@ -356,9 +356,12 @@ impl HostContext {
             } else {
                 Extent::Attributes
             };
-            // Without this state, an undo takes the object for unchanged, and records it before it
-            // restores it.
+            // Without an entry, an undo takes the object for unchanged. A foreign module must not be able to cause
+            // that, so its paths get a state that no existing object matches.
+            let unknown = (is_path && self.foreign_module.is_some())
+                .then(|| UndoEntry::After { object: object.clone(), state: ObjectState::Absent });
             let Ok(mut state) = self.state_of(&object, extent, ContentCopy::Nothing) else {
+                let _ = unknown.map(|entry| node.recorder().append(&entry));
                 continue;
             };
             // An undo only compares this state, so it needs no value of a variable.
@@ -376,9 +379,9 @@ impl HostContext {
             let fits = |module| {
                 node.recorder().lock().shares.take_later_state(module, size_in_log(&entry))
             };
-            if self.foreign_module.as_deref().is_none_or(fits) {
-                let _ = node.recorder().append(&entry);
-            }
+            let entry =
+                if self.foreign_module.as_deref().is_none_or(fits) { Some(entry) } else { unknown };
+            let _ = entry.map(|entry| node.recorder().append(&entry));
         }
         self.set_deadline(deadline);
         created
