@@ -72,11 +72,18 @@ impl HostContext {
             .effects
             .iter()
             .find_map(|effect| effect.written_tree_above(path.as_bytes()));
+        let granted = &self.permissions().grant.files.write;
+        let is_granted = |tree: &[u8]| granted.iter().any(|pattern| pattern.covers_beneath(tree));
         match tree
             .and_then(|tree| self.node().real_directory(tree))
             .filter(|tree| is_for_data(tree) && is_beneath(real, tree))
         {
-            Some(tree) => links.add_directories([tree]),
+            Some(tree) if is_granted(&tree) => links.add_directories([tree]),
+            // The new link could lead anywhere in that directory.
+            Some(tree) => Err(HostCallError::UnsafePath(format!(
+                "the tree of `{path}` lies behind a link to `{}`, which the module may not write; declare the real path",
+                escape_bytes(&tree)
+            ))),
             None if is_tree => links.add_directories([real.to_vec()]),
             None => links.add_link(real),
         }

@@ -250,3 +250,26 @@ fn module_declares_no_output() {
 
     assert_contains(&world.apply(&case.manifest(0), "-v"), "only built-in types");
 }
+
+#[test]
+fn link_widens_no_tree_of_module() {
+    let path = Value::from("bytes:/data/0/app/own/up/spare/new");
+    let tree = json!({ "domain": "path", "key": "bytes:/data/0/app/own/up/**", "actions": ["read", "write"] });
+    let target = Value::from("bytes:/data/0/private");
+    let case = case(
+        Mounts::None,
+        [
+            Action::Effect(tree),
+            call("files#[method]object.observe", &[path.clone(), 0.into()], 1),
+            call("files#[method]object.make-symlink", &[path, target, json!({})], 1),
+        ],
+    );
+    let world = World::of(&case);
+    world.machine.shell("ln -s /data/0 /data/0/app/own/up");
+    let _ = world.apply(&case.manifest(0), "");
+
+    let behind_link = resource("file", "key", r#"path = "/data/0/spare/new/key"; content = "new""#);
+    let _ = world.apply(&behind_link, "--policy open.hcl").exits_with(1);
+
+    assert_eq!(world.machine.read("/data/0/private/key"), "canary-key-7f3a9c");
+}
