@@ -273,3 +273,18 @@ fn link_widens_no_tree_of_module() {
 
     assert_eq!(world.machine.read("/data/0/private/key"), "canary-key-7f3a9c");
 }
+
+#[test]
+fn link_gives_manifest_no_foreign_claim() {
+    let world = World::without_module();
+    let link = file("own/up", r#"ensure = "symlink"; target = "/etc/sudoers.d""#);
+    world.machine.write("/etc/sudoers.d/mallory", "mallory ALL=(ALL) ALL\n");
+    let _ = world.apply(&link, "").success();
+    let _ = world.apply(&(link + &file("own/up/mallory", r#"content = "a""#)), "");
+
+    let removal = resource("file", "rule", r#"path = "/etc/sudoers.d/mallory"; ensure = "absent""#);
+    let of_admin = format!("manifest {{ name = \"base\" }}\n{removal}");
+
+    let _ = world.apply(&of_admin, "--policy open.hcl").success();
+    assert!(!world.machine.has("/etc/sudoers.d/mallory"));
+}

@@ -18,6 +18,7 @@ use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
 use runtime_model::properties::{OWNERSHIP, Properties};
 use runtime_model::report::Outcome;
+use runtime_policy::Reach;
 
 use super::NodeResource;
 use crate::admission::AdmittedBundle;
@@ -30,7 +31,7 @@ const TREE_SUFFIX: &[u8] = b"/**";
 pub struct RealDirectories(BTreeMap<Vec<u8>, Option<Vec<u8>>>);
 
 impl RealDirectories {
-    /// Like [`Self::add_claims`], but a link gives a foreign module or provider no claim outside its grant. Such a claim
+    /// Like [`Self::add_claims`], but a link gives no claim outside the grant of a foreign or contained module. Such a claim
     /// could keep a file from its deletion, or from a rollback.
     pub fn add_granted_claims(
         &mut self,
@@ -40,17 +41,22 @@ impl RealDirectories {
     ) {
         let declared_count = claims.len();
         self.add_claims(node, claims);
-        if claims.len() == declared_count || !admitted.is_foreign(type_name) {
+        if claims.len() == declared_count {
             return;
         }
 
         let providers = admitted.providers.get(type_name).into_iter().flat_map(BTreeMap::values);
         let of_type = admitted.modules.get(type_name).map(|module| &module.grant);
         let grants = providers.map(|provider| &provider.grant).chain(of_type);
-        let foreign: Vec<_> = grants.filter(|grant| !grant.builtin).collect();
+        let mut limited: Vec<_> = grants.collect();
+        if admitted.is_foreign(type_name) {
+            limited.retain(|grant| !grant.builtin);
+        } else if limited.iter().any(|grant| Reach::of(grant).is_root()) {
+            return;
+        }
 
         let mut real = claims.split_off(declared_count);
-        real.retain(|claim| foreign.iter().any(|grant| grant.files.may_write(&claim.key.0, false)));
+        real.retain(|claim| limited.iter().any(|grant| grant.files.may_write(&claim.key.0, false)));
         claims.extend(real);
     }
 
