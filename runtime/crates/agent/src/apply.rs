@@ -43,9 +43,9 @@ impl AgentRun<'_> {
             self.state.manifests[index].current = None;
         }
 
-        // The hold and its warning last until the source offers the release again.
-        let has_ended = |end: &mut i64| self.is_wanted_confirmed && *end <= unix_time();
-        if self.state.manifests[index].held_until.take_if(has_ended).is_some() {
+        let is_retry =
+            self.state.manifests[index].held_until.take_if(|end| *end <= unix_time()).is_some();
+        if is_retry {
             self.state.manifests.iter_mut().for_each(|manifest| manifest.is_held = false);
             self.is_retry = true;
         }
