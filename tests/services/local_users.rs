@@ -303,6 +303,22 @@ fn secret_stays_closed_under_any_name() {
 }
 
 #[test]
+fn copy_inherits_no_planted_set_id_bit() {
+    let node = with_mallory(ServiceTestMachine::without_init());
+    let copy = r#"path = "/srv/site/copy"; node_source = "/srv/site/source""#;
+
+    for more in ["", r#"write = "in-place""#, r#"mode = "+x""#] {
+        node.machine.shell("install -m 4755 /bin/true /srv/site/helper");
+        mallory(&node, "cd /srv/site; cp /usr/bin/id source; mv -f helper copy");
+
+        let _ =
+            node.manifest("apply", &resource("file", "a", &format!("{copy}\n{more}"))).success();
+
+        assert_eq!(mallory(&node, "/srv/site/copy -un"), "mallory\n", "{more}");
+    }
+}
+
+#[test]
 fn planted_program_is_replaced() {
     let node = with_mallory(ServiceTestMachine::without_init());
     mallory(&node, "printf a > /srv/site/a; ln -s /etc/passwd /srv/site/plan");

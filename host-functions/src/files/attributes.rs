@@ -17,6 +17,7 @@ use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 
+use crate::log::Level;
 use crate::processes::Writers;
 use crate::shared::context::HostContext;
 use crate::undo::Extent;
@@ -48,6 +49,14 @@ pub(super) fn with_defaults_from_stat(attributes: Attributes, stat: &Stat) -> At
         owner: attributes.owner.or(Some(stat.st_uid)),
         group: attributes.group.or(Some(stat.st_gid)),
         mode: attributes.mode.or(Some(stat.st_mode & mode_mask)),
+    }
+}
+
+/// Fills a missing mode from `stat`, without set-ID bits.
+pub(super) fn with_plain_mode(attributes: Attributes, stat: &Stat) -> Attributes {
+    Attributes {
+        mode: attributes.mode.or(Some(stat.st_mode & 0o7777 & !SET_ID_BITS)),
+        ..attributes
     }
 }
 
@@ -148,6 +157,23 @@ impl HostContext {
                 what: "changing a file that has capabilities",
             },
         ))
+    }
+
+    /// Returns true if new content must not inherit the set-ID bits or capabilities of the file. A user who has moved a
+    /// privileged program to this path would get them for the new content.
+    pub(super) fn has_planted_privilege(
+        &mut self,
+        resolved: &ResolvedPath,
+        (handle, stat): (BorrowedFd<'_>, &Stat),
+        declared: Attributes,
+    ) -> Result<bool, HostCallError> {
+        let inherits = (declared.mode.is_none() && stat.st_mode & SET_ID_BITS != 0)
+            || ExtendedAttributes::of(resolved, handle)?.has_capabilities();
+        let is_planted = inherits && !self.is_of_host && self.may_be_planted(resolved)?;
+        if is_planted {
+            self.log.add(Level::Warning, "another user could have moved the old file here, so the new content inherits no set-ID bits or capabilities; declare `mode`, or move the file to a directory of root");
+        }
+        Ok(is_planted)
     }
 
     /// Fails if the file has other hard links that must not change with it. In a directory that

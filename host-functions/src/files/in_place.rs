@@ -19,7 +19,9 @@ use rustix::fs::{FallocateFlags, Mode, OFlags, Stat};
 use rustix::io::Errno;
 
 use super::FileContent;
-use super::attributes::{ownership, set_attributes_on_fd, with_defaults_from_stat};
+use super::attributes::{
+    ownership, set_attributes_on_fd, with_defaults_from_stat, with_plain_mode,
+};
 use super::copy::{copy_content, each_chunk};
 use crate::shared::context::HostContext;
 use crate::undo::Extent;
@@ -47,7 +49,9 @@ impl HostContext {
             .open_in_place_target(request, object, content, desired)
             .inspect_err(|_| self.clear_change_mark(changed_before))?;
         let InPlaceTarget { resolved, file, stat, capabilities, length } = target;
-        let keeps_owner = ownership(&stat, desired).is_none();
+        let is_planted = self.has_planted_privilege(&resolved, (file.as_fd(), &stat), desired)?;
+        let keeps_capabilities = !is_planted && ownership(&stat, desired).is_none();
+        let desired = if is_planted { with_plain_mode(desired, &stat) } else { desired };
         let desired = with_defaults_from_stat(desired, &stat);
         // Until the new content is complete, only users who may read both versions have access.
         let both = desired.mode.map(|mode| mode & stat.st_mode & 0o777);
@@ -57,7 +61,7 @@ impl HostContext {
             .map_err(|errno| resolved.failed("truncating", errno))?;
         // Writing to a file clears its set-ID bits and capabilities.
         set_attributes_on_fd(&resolved, file.as_fd(), desired)?;
-        if keeps_owner {
+        if keeps_capabilities {
             capabilities.restore(&resolved, file.as_fd())?;
         }
         rustix::fs::fsync(&file)

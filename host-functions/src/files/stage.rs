@@ -13,7 +13,9 @@ use rustix::fs::{Mode, OFlags, Stat};
 use rustix::io::Errno;
 
 use super::FileContent;
-use super::attributes::{ownership, set_attributes_on_fd, with_defaults_from_stat};
+use super::attributes::{
+    ownership, set_attributes_on_fd, with_defaults_from_stat, with_plain_mode,
+};
 use super::copy::copy_content;
 use super::directory::SET_GROUP_ID;
 use super::locate::PathLookup;
@@ -115,7 +117,10 @@ impl HostContext {
         changed_before: bool,
     ) -> Result<Staged, HostCallError> {
         let resolved = self.locate(request, &object.path)?.require_parent()?;
-        let now = resolved.stat()?;
+        let found = resolved.handle()?;
+        let now = found.as_ref().map(|(_, stat)| *stat);
+        let old_file =
+            found.as_ref().filter(|(_, stat)| matches!(FileKind::of(stat), Ok(FileKind::File)));
         let is_new_secret = self.is_new_secret(content);
         let may_be_planted = is_new_secret
             && self.may_be_trap_for_secret(object.path.as_bytes(), &resolved, content)?;
@@ -146,6 +151,14 @@ impl HostContext {
                 .secret_limit
                 .as_ref()
                 .is_some_and(|limit| limit.accounts.is_some());
+        let (attributes, loses_capabilities) = match old_file {
+            Some((handle, stat))
+                if self.has_planted_privilege(&resolved, (handle.as_fd(), stat), attributes)? =>
+            {
+                (with_plain_mode(attributes, stat), true)
+            }
+            _ => (attributes, changes_owner),
+        };
         let attributes =
             self.new_file_attributes(request, &resolved, now.as_ref(), attributes, content)?;
         object.last_observation.get().expect(
@@ -153,13 +166,13 @@ impl HostContext {
             MatchLevel::State,
             &resolved.display_path,
         )?;
-        let extended = match self.existing_extended_attributes(request, &resolved)? {
+        let extended = match self.existing_extended_attributes(request, &resolved, old_file)? {
             _ if may_be_planted => Some(ExtendedAttributes::default()),
             None if is_new_secret => Some(ExtendedAttributes::default()),
             Some(extended) if changes_owner && is_new_secret => {
                 Some(extended.without(&[CAPABILITY, ACCESS_LIST]))
             }
-            Some(extended) if changes_owner => Some(extended.without(&[CAPABILITY])),
+            Some(extended) if loses_capabilities => Some(extended.without(&[CAPABILITY])),
             extended => extended,
         };
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
@@ -287,11 +300,9 @@ impl HostContext {
         &mut self,
         request: &AccessRequest,
         resolved: &ResolvedPath,
+        old_file: Option<&(OwnedFd, Stat)>,
     ) -> Result<Option<ExtendedAttributes>, HostCallError> {
-        let Some((handle, stat)) = resolved.handle()? else { return Ok(None) };
-        if FileKind::of(&stat)? != FileKind::File {
-            return Ok(None);
-        }
+        let Some((handle, _)) = old_file else { return Ok(None) };
         self.authorize_capabilities(request, resolved, handle.as_fd())?;
         ExtendedAttributes::of(resolved, handle.as_fd()).map(Some)
     }

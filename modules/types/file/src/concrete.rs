@@ -52,12 +52,15 @@ pub fn resolve(desired: &Desired) -> NodeResult<Option<Desired>> {
     Ok(Some(concrete))
 }
 
-/// Clears the set-ID bits that a relative mode would carry over to a new owner or group, as `chown` does.
+/// Clears the set-ID bits that a relative mode would carry over to a new owner, group or content, as `chown` and a write do.
 pub fn drop_inherited_set_id(desired: &mut Desired, state: &state::State) {
     let is_given_away = |object: &state::Object| {
         object.kind == Kind::File
             && (state.owner.is_some_and(|owner| owner != object.owner)
-                || state.group.is_some_and(|group| group != object.group))
+                || state.group.is_some_and(|group| group != object.group)
+                || desired
+                    .content_name()
+                    .is_some_and(|name| object.digest.as_deref() != Some(name)))
     };
     if let (Some(change), Some(mode)) = (&desired.mode_change, desired.mode)
         && state.object.as_ref().is_some_and(is_given_away)
