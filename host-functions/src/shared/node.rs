@@ -209,6 +209,11 @@ impl Node {
         self.claims_of_others.get().map(AsRef::as_ref)
     }
 
+    /// See [`Root::has_untrusted_link`].
+    pub fn has_untrusted_link(&self, path: &[u8]) -> bool {
+        self.root.has_untrusted_link(path)
+    }
+
     /// See [`Root::real_directory`].
     pub fn real_directory(&self, path: &[u8]) -> Option<Vec<u8>> {
         self.root.real_directory(path)

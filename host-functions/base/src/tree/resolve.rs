@@ -452,6 +452,13 @@ impl Root {
         Some(open_directory(self, path).ok()?.path().to_vec())
     }
 
+    /// Returns true if `path` leads through a link that a container or a foreign module may have made.
+    pub fn has_untrusted_link(&self, path: &[u8]) -> bool {
+        let mut links = 0;
+        let mut walk = Walk::new(self, path, &mut links);
+        walk.expand().is_err() || !walk.untrusted.is_empty()
+    }
+
     /// Returns true if an object exists at the absolute path `path`. Follows trusted symbolic
     /// links.
     pub fn path_exists(&self, path: &[u8]) -> Result<bool, HostCallError> {

@@ -235,3 +235,18 @@ fn undo_redirects_no_later_mount() {
     assert_eq!(found, "directory root\n".repeat(2), "{report}");
     assert_contains(&report, "could redirect the mount");
 }
+
+#[test]
+fn link_of_container_refuses_no_run() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.write(POLICY, OPEN_POLICY);
+    world.machine.shell(
+        "cd /data/0/app/own; docker create -v $PWD:/mounted localhost/web:1; rmdir data; ln -s dir data",
+    );
+    let files = ["own/dir/page", "own/data/page", "other"];
+    let manifest = files.map(|name| file(name, &format!("content = \"{name}\"")));
+
+    let report = world.apply(&manifest.concat(), "").exits_with(1);
+
+    assert!(world.machine.has("/data/0/app/other"), "{report}");
+}

@@ -81,10 +81,11 @@ impl RealDirectories {
     }
 }
 
-/// Returns the real path of a directory, if it is another one.
+/// Returns the real path of a directory, if it is another one. The link of a container gives no claim, because a
+/// conflict of claims refuses the whole run.
 fn real_path_if_different(node: &Node, directory: &[u8]) -> Option<Vec<u8>> {
     node.real_directory(if directory.is_empty() { b"/" } else { directory })
-        .filter(|real| real != directory)
+        .filter(|real| real != directory && !node.has_untrusted_link(directory))
 }
 
 /// Splits the path of a claim into the directory whose links are resolved, and the rest: a name,
