@@ -285,10 +285,7 @@ impl Planner<'_> {
             match decide(&departure) {
                 Fate::Delete => {
                     // The second name of a part may find its successor, which is no change by hand.
-                    let has_two_names = |resource: &Resource| {
-                        resource.claims.len() > 1
-                            && old_objects::has_single_part(admitted, resource)
-                    };
+                    let has_two_names = |resource| old_objects::has_two_names(admitted, resource);
                     let is_replaced =
                         object.recorded.removal.successor.as_ref().is_some_and(|id| {
                             let new = admitted.catalog.resources.iter().find(|new| new.id == *id);

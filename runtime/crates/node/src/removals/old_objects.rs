@@ -16,6 +16,7 @@ use runtime_model::description::ABSENT;
 use runtime_model::digest::AssetDigest;
 use runtime_model::expression::ExpressionKind;
 use runtime_model::ids::ResourceId;
+use runtime_model::secret::has_slot;
 use runtime_state::journal::{Removal, ResourceRecord};
 use runtime_state::{DroppedPart, StateView};
 use serde_json::Value as Json;
@@ -139,6 +140,13 @@ pub(super) fn has_single_part(admitted: &AdmittedBundle, resource: &Resource) ->
         && module.zip(desired).is_some_and(|(admitted, desired)| {
             attribute_with_parts(&admitted.module, &desired.json()).is_none()
         })
+}
+
+/// Returns true if the object is one part of a file that has a second name, such as a line with a pattern. A name with
+/// a secret is in no claim.
+pub(super) fn has_two_names(admitted: &AdmittedBundle, resource: &Resource) -> bool {
+    let has_secret = || resource.state.desired().is_some_and(|state| has_slot(&state.json()));
+    has_single_part(admitted, resource) && (resource.claims.len() > 1 || has_secret())
 }
 
 /// Returns the resources whose object another one of their type declares now, each with that heir.
