@@ -406,6 +406,8 @@ pub(crate) fn dropped_parts(
             let access = record.removal.access.as_ref().and(access);
             let removal = Removal {
                 is_created: true,
+                // A resource may list the part again before its deletion has had a turn.
+                created_parts: claims.iter().cloned().collect(),
                 successor: Some(id.clone()),
                 access,
                 ..record.removal.clone()
