@@ -288,3 +288,18 @@ fn link_gives_manifest_no_foreign_claim() {
     let _ = world.apply(&of_admin, "--policy open.hcl").success();
     assert!(!world.machine.has("/etc/sudoers.d/mallory"));
 }
+
+#[test]
+fn writing_program_gets_no_local_socket() {
+    // A connected pair for a stream has no other peer, so it stays allowed.
+    let script = "perl -e 'for (1, 2, 3, 5) { print qq(canary-socket-) if socket(S, 1, $_, 0) }
+        for (2, 3) { print qq(canary-socket-) if socketpair(A, B, 1, $_, 0) }
+        print qq(canary-own-) if socketpair(A, B, 1, 1, 0)'";
+    let run = call("processes#run", &[writing(script, "/data/0/app/own/dir")], 1);
+    let case = case(Mounts::None, [run]);
+    let world = World::of(&case);
+
+    let output = world.apply(&case.manifest(0), "-v").to_string();
+
+    assert!(output.contains("guest saw own") && !output.contains("guest saw socket"), "{output}");
+}

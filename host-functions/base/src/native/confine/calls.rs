@@ -105,8 +105,25 @@ pub(super) fn restrict(view: &PrivateCopy, has_listener: bool) -> Result<(), Mac
         missing.insert(libc::SYS_openat2, vec![]);
     }
 
+    // With a granted socket, the module acts as the program's user anyway.
+    let writes_node = view.writable.as_ref().is_some_and(|paths| !paths.is_empty());
+    if writes_node && view.visible.is_some() && view.sockets.is_empty() {
+        denied.extend(local_socket_rules());
+    }
+
     install(missing, libc::ENOSYS)?;
     install(denied, libc::EPERM)
+}
+
+/// Returns rules for making a local socket that can get a peer. In a directory of the node, any user can be that peer,
+/// and pass the program a descriptor of `/`.
+fn local_socket_rules() -> Rules {
+    let is_local = (0, SeccompCmpOp::Eq, libc::AF_UNIX.unsigned_abs().into());
+    let is_for_datagrams = (1, SeccompCmpOp::MaskedEq(0xe), 2);
+    Rules::from([
+        (libc::SYS_socket, rule_matching_all(&[is_local])),
+        (libc::SYS_socketpair, rule_matching_all(&[is_for_datagrams])),
+    ])
 }
 
 /// Returns rules for making set-user-ID and set-group-ID files. They would keep their rights on the node.
