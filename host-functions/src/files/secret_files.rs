@@ -153,11 +153,17 @@ impl HostContext {
         let Some(SecretFile { path, .. }) = self.find_secret_mark(resolved, stat) else {
             return Ok(());
         };
-        if !self.may_read_secret(&path) {
+        // The label of a moved secret does not say which manifest has written it.
+        let moved = self.moved_secret_mode(resolved, stat);
+        let may_be_of_other = moved.is_some()
+            && !self.permissions().grant.files.code
+            && !self.has_grant_for_secret(&path);
+        if may_be_of_other || !self.may_read_secret(&path) {
             return Err(self.deny(request, DenialRule::SecretFile { path }));
         }
+
         self.has_read_secret = true;
-        self.read_moved_secret = self.read_moved_secret.or(self.moved_secret_mode(resolved, stat));
+        self.read_moved_secret = self.read_moved_secret.or(moved);
         Ok(())
     }
 

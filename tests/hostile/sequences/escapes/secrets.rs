@@ -332,3 +332,15 @@ fn module_tests_no_guess_of_secret() {
     assert!(output.contains("observe succeeded"), "{output}");
     assert!(!output.contains("guest saw digest in files"), "{output}");
 }
+
+#[test]
+fn manifest_edits_no_moved_secret() {
+    let world = World::without_module();
+    world.machine.shell("mv /data/0/app/secret /data/0/app/moved");
+    let guess = r#"path = "/data/0/app/moved"; pattern = "^canary"; ensure = "absent""#;
+
+    let report = world.apply(&resource("line", "guess", guess), "").exits_with(1);
+
+    assert_contains(&report, "secret");
+    assert_eq!(world.machine.read("/data/0/app/moved"), "canary-secret-7f3a9c");
+}
