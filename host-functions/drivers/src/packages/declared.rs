@@ -79,14 +79,19 @@ impl DeclaredPackageChanges {
     /// Returns true if a resource may still join the next transaction.
     pub(super) fn expects_more_resources(&self) -> bool {
         let declared = self.lock();
-        let waiting = declared
+        let waiting: Vec<_> = declared
             .values()
             .filter(|declaration| declaration.has_joined && !declaration.has_ended)
-            .count();
+            .collect();
         let may_join = |declaration: &Declaration| {
             declaration.waits_for.is_empty() && !declaration.has_joined && !declaration.has_ended
         };
-        waiting < MAX_WAITING_RESOURCES && declared.values().any(may_join)
+
+        // No other resource runs beside a foreign provider, so waiting for one would last until the deadline.
+        let is_builtin = |declaration: &&Declaration| declaration.permissions.grant.builtin;
+        waiting.len() < MAX_WAITING_RESOURCES
+            && waiting.iter().all(is_builtin)
+            && declared.values().filter(is_builtin).any(may_join)
     }
 
     /// Returns true if a resource of the run declares the version of this package.
@@ -184,6 +189,20 @@ pub(super) mod tests {
             secret_limit: None,
             provider: None,
             holds_data: false,
+        }
+    }
+
+    #[test]
+    fn foreign_provider_joins_no_batch() {
+        for first in ["own", "foreign"] {
+            let declared = DeclaredPackageChanges::default();
+            let foreign = permissions("foreign", "b", PackageVerb::Install);
+            declared.add(permissions("own", "a", PackageVerb::Install), []);
+            declared.add(Permissions { grant: Grant::requested(false).into(), ..foreign }, []);
+
+            declared.join(first);
+
+            assert!(!declared.expects_more_resources(), "{first}");
         }
     }
 
