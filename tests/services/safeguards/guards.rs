@@ -53,6 +53,8 @@ fn guards_agree_with_a_run_by_hand() {
     for start in [
         "mountpoint",
         "findmnt",
+        "flock -ns /run/free.lock flock -ns /run/shared.lock",
+        "flock -ns /run/free.lock flock -nx",
         "kill -0",
         "ss -ltn ",
         "ip link",

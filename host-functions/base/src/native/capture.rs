@@ -100,7 +100,7 @@ pub(super) fn watch(
         blocked.sort();
         blocked.dedup();
         if let Some(spot) = &mut blind_spot {
-            spot.what = "something that the program has looked for".to_owned();
+            spot.what = format!("{} (the name may be sensitive)", spot.kind);
         }
     }
 

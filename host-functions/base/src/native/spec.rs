@@ -183,6 +183,8 @@ pub struct ProcessReport {
 pub struct BlindSpot {
     /// Completes the sentence "the sandbox cannot show …". Escaped.
     pub what: String,
+    /// The same without any name that the program has chosen, such as "a device".
+    pub kind: String,
     /// False if it may be an optional file, which the program has tried by itself.
     pub is_decisive: bool,
 }

@@ -94,6 +94,8 @@ const ROUTINE_PATHS: [&str; 28] = [
 
 const MAX_SHOWN_PATH_BYTES: usize = 200;
 
+const MOUNTS: &str = "the mounts of the node";
+
 /// Watch on the lookups of one program.
 pub(super) struct LookupWatch {
     root: PathBuf,
@@ -142,15 +144,29 @@ impl LookupWatch {
         let shown = || truncate(escape_bytes(path.as_os_str().as_bytes()), MAX_SHOWN_PATH_BYTES);
         if let Some(real) = self.hidden_object(&path, reads) {
             if is_named || !is_routine(&real) {
-                self.note(format!("`{}`", shown()), is_named || real.starts_with("/dev"));
+                let is_device = real.starts_with("/dev");
+                let kind = match () {
+                    () if is_device => "a device",
+                    () if real.starts_with("/proc") => "the processes of the node",
+                    () => "a hidden file",
+                };
+                self.note(kind, format!("`{}`", shown()), is_named || is_device);
             }
         } else if usage == PathUse::Execute && gives_rights(&path, call.pid) {
-            self.note(format!("what `{}` reads with its set-ID bit", shown()), is_named);
+            self.note(
+                "what a set-ID program reads",
+                format!("what `{}` reads with its set-ID bit", shown()),
+                is_named,
+            );
         } else if usage == PathUse::MeasureFileSystem
             && (self.sees_whole_node || is_named)
             && is_under_overlay(&path)
         {
-            self.note(format!("the type and size of the file system at `{}`", shown()), true);
+            self.note(
+                "the size of a file system",
+                format!("the type and size of the file system at `{}`", shown()),
+                true,
+            );
         }
 
         None
@@ -158,14 +174,18 @@ impl LookupWatch {
 
     /// Looks at a call that tests or takes a lock. The file in the copy lacks the locks of the node.
     pub(super) fn inspect_lock(&self, call: &seccomp_notif) -> Option<()> {
-        let path =
-            fs::read_link(format!("/proc/{}/fd/{}", call.pid, call.data.args[0] as c_int)).ok()?;
+        let descriptor = call.data.args[0] as c_int;
+        let path = fs::read_link(format!("/proc/{}/fd/{descriptor}", call.pid)).ok()?;
         let inode = self.open_on_node(&path, OFlags::PATH)?.metadata().ok()?.ino();
         let locks =
             io::read_to_string(self.open_on_node("/proc/locks".as_ref(), OFlags::RDONLY)?).ok()?;
-        if locks.contains(&format!(":{inode} ")) && (self.sees_whole_node || self.is_named(&path)) {
+
+        let request = LockRequest::of(call).unwrap_or(LockRequest::Exclusive);
+        let own_device = device_of_descriptor(call.pid, descriptor);
+        let is_in_the_way = |line| request.meets_hidden_lock(line, inode, own_device.as_deref());
+        if locks.lines().any(is_in_the_way) && (self.sees_whole_node || self.is_named(&path)) {
             let shown = truncate(escape_bytes(path.as_os_str().as_bytes()), MAX_SHOWN_PATH_BYTES);
-            self.note(format!("the lock on `{shown}`"), true);
+            self.note("a lock", format!("the lock on `{shown}`"), true);
         }
         Some(())
     }
@@ -175,11 +195,11 @@ impl LookupWatch {
         forms.iter().any(|form| self.named.contains(form))
     }
 
-    fn note(&self, what: String, is_decisive: bool) {
+    fn note(&self, kind: &str, what: String, is_decisive: bool) {
         let is_decisive = is_decisive || self.sees_whole_node;
         let mut found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
         if found.as_ref().is_none_or(|earlier| is_decisive && !earlier.is_decisive) {
-            *found = Some(BlindSpot { what, is_decisive });
+            *found = Some(BlindSpot { what, kind: kind.to_owned(), is_decisive });
         }
     }
 
@@ -187,7 +207,7 @@ impl LookupWatch {
     fn mounts_of_node(&self, table: &str, is_named: bool) -> Option<File> {
         if !self.sees_whole_node {
             if is_named {
-                self.note("the mounts of the node".to_owned(), true);
+                self.note(MOUNTS, MOUNTS.to_owned(), true);
             }
             return None;
         }
@@ -197,7 +217,7 @@ impl LookupWatch {
             .map_err(io::Error::from)
             .and_then(|table| io::copy(&mut File::from(table), &mut bytes));
         let copy = read.and_then(|_| in_memory_file(&bytes));
-        copy.inspect_err(|_| self.note("the mounts of the node".to_owned(), true)).ok()
+        copy.inspect_err(|_| self.note(MOUNTS, MOUNTS.to_owned(), true)).ok()
     }
 
     fn open_on_node(&self, path: &Path, flags: OFlags) -> Option<File> {
@@ -249,6 +269,65 @@ impl LookupWatch {
     }
 }
 
+/// What a call of `flock` or `fcntl` asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum LockRequest {
+    Shared,
+    Exclusive,
+    Release,
+}
+
+impl LockRequest {
+    fn of(call: &seccomp_notif) -> Option<Self> {
+        let kind = if c_long::from(call.data.nr) == libc::SYS_flock {
+            match call.data.args[1] as c_int & !libc::LOCK_NB {
+                libc::LOCK_SH => libc::F_RDLCK,
+                libc::LOCK_UN => libc::F_UNLCK,
+                _ => libc::F_WRLCK,
+            }
+        } else {
+            // `l_type` is the first field of `struct flock`.
+            let mut bytes = [0; 2];
+            let memory = File::open(format!("/proc/{}/mem", call.pid)).ok()?;
+            memory.read_exact_at(&mut bytes, call.data.args[2]).ok()?;
+            i16::from_ne_bytes(bytes).into()
+        };
+
+        Some(match kind {
+            libc::F_RDLCK => Self::Shared,
+            libc::F_UNLCK => Self::Release,
+            _ => Self::Exclusive,
+        })
+    }
+
+    /// Returns true if this line of `/proc/locks` is a lock on `inode` that would be in the way on the node.
+    ///
+    /// A file has the same inode in the copy, but another device. The program meets the locks on `own_device` by itself.
+    fn meets_hidden_lock(self, line: &str, inode: u64, own_device: Option<&str>) -> bool {
+        let suffix = format!(":{inode}");
+        let Some(device) = line.split(' ').find_map(|word| word.strip_suffix(&suffix)) else {
+            return false;
+        };
+        let conflicts = match self {
+            Self::Shared => !line.contains(" READ "),
+            Self::Exclusive => true,
+            Self::Release => false,
+        };
+        conflicts && Some(device) != own_device
+    }
+}
+
+/// Returns the device of an open file, as `/proc/locks` writes it. `stat` gives another one on an overlay.
+fn device_of_descriptor(process: u32, descriptor: c_int) -> Option<String> {
+    let details = fs::read_to_string(format!("/proc/{process}/fdinfo/{descriptor}")).ok()?;
+    let mount = details.lines().find_map(|line| line.strip_prefix("mnt_id:"))?.trim();
+
+    let mounts = fs::read_to_string(format!("/proc/{process}/mountinfo")).ok()?;
+    let fields = mounts.lines().find_map(|line| line.strip_prefix(mount)?.strip_prefix(' '))?;
+    let (major, minor) = fields.split(' ').nth(1)?.split_once(':')?;
+    Some(format!("{:02x}:{:02x}", major.parse::<u32>().ok()?, minor.parse::<u32>().ok()?))
+}
+
 fn is_routine(path: &Path) -> bool {
     let bytes = path.as_os_str().as_bytes();
     matches!(bytes, b"/" | b"/dev/tty" | b"/proc/1")
@@ -289,4 +368,24 @@ fn absolute_path(call: &seccomp_notif, index: usize) -> Option<PathBuf> {
         _ => fs::read_link(format!("/proc/{}/cwd", call.pid)).ok()?,
     };
     Some(directory.join(OsStr::from_bytes(path)).components().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::LockRequest::{Exclusive, Release, Shared};
+
+    #[test]
+    fn only_conflicting_lock_of_node_is_in_the_way() {
+        for (request, held, expected) in [
+            (Shared, "WRITE 7 fe:00:12", true),
+            (Exclusive, "READ 7 fe:00:12", true),
+            (Shared, "READ 7 fe:00:12", false),
+            (Release, "WRITE 7 fe:00:12", false),
+            (Exclusive, "WRITE 7 00:2a:12", false),
+            (Exclusive, "WRITE 7 fe:00:112", false),
+        ] {
+            let line = format!("1: POSIX  ADVISORY  {held} 0 EOF");
+            assert_eq!(request.meets_hidden_lock(&line, 12, Some("00:2a")), expected, "{held}");
+        }
+    }
 }
