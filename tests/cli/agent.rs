@@ -135,7 +135,7 @@ fn release_is_pushed_applied_and_pulled() {
     site: release 1 of `stable`
     apply of site
 
-      + file.motd created
+      + file.motd created: /etc/motd
 
     apply: 1 created
     ");

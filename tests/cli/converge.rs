@@ -64,11 +64,11 @@ fn plan_shows_changes_without_applying() {
     --- stdout
     plan of site
 
-      + file.directory will be created
+      + file.directory will be created: /srv
           ensure = "directory"
           mode   = "0755"
 
-      + file.note will be created
+      + file.note will be created: /srv/note
           mode = "0640"
           content:
             +one
@@ -91,11 +91,11 @@ fn second_apply_finds_nothing_to_do() {
     --- stdout
     apply of site
 
-      + file.directory created
+      + file.directory created: /srv
           ensure = "directory"
           mode   = "0755"
 
-      + file.note created
+      + file.note created: /srv/note
           mode = "0640"
 
       > file.gated is skipped: `control { if }` is false on this node
@@ -143,12 +143,14 @@ fn drift_is_reported_and_repaired() {
     --- stdout
     plan of site
 
-      ~ file.note will be updated (drift: changed since the last run)
+      ~ file.note will be updated: /srv/note (drift: changed since the last run)
           content:
             only its owner may read the old content; `--reveal` shows the difference
 
       > file.gated is skipped: `control { if }` is false on this node
 
+    to review:
+      not shown: the content of /srv/note
     plan: 1 to update, 1 skipped, 1 unchanged
     ");
     assert_eq!(snapshot(&node), before);
@@ -157,7 +159,7 @@ fn drift_is_reported_and_repaired() {
     --- stdout
     apply of site
 
-      ~ file.note updated (drift: changed since the last run)
+      ~ file.note updated: /srv/note (drift: changed since the last run)
           content:
             only its owner may read the old content; `--reveal` shows the difference
 
@@ -175,8 +177,8 @@ fn json_records_end_with_result() {
     exit 0
     --- stdout
     {"record":"begun","version":1,"seq":0,"command":"plan","total":3}
-    {"record":"resource","version":1,"seq":1,"resource":{"action":"create","changes":[{"after":"directory","attribute":"ensure","before":"absent","diff":null,"reason":"does not exist"},{"after":"0755","attribute":"mode","before":null,"diff":null,"reason":"set on creation"}],"drift":false,"duration_us":"[duration]","failure":null,"id":"file.directory","incomplete_preview":null,"limits":{"deadline_ms":300000,"memory_bytes":67108864,"memory_used_bytes":"[size]"},"log":[],"outcome":"would-change","prerequisites":[],"reason":null,"refresh":null,"source":"site.hcl:2"}}
-    {"record":"resource","version":1,"seq":2,"resource":{"action":"create","changes":[{"after":"sha256:[digest]","attribute":"content","before":null,"diff":"@@ -0,0 +1,2 @@\n+one\n+two\n","reason":"set on creation"},{"after":"file","attribute":"ensure","before":"absent","diff":null,"reason":"does not exist"},{"after":"0640","attribute":"mode","before":null,"diff":null,"reason":"set on creation"}],"drift":false,"duration_us":"[duration]","failure":null,"id":"file.note","incomplete_preview":null,"limits":{"deadline_ms":300000,"memory_bytes":67108864,"memory_used_bytes":"[size]"},"log":[],"outcome":"would-change","prerequisites":[],"reason":null,"refresh":null,"source":"site.hcl:8"}}
+    {"record":"resource","version":1,"seq":1,"resource":{"action":"create","changes":[{"after":"directory","attribute":"ensure","before":"absent","diff":null,"reason":"does not exist"},{"after":"0755","attribute":"mode","before":null,"diff":null,"reason":"set on creation"}],"drift":false,"duration_us":"[duration]","failure":null,"id":"file.directory","incomplete_preview":null,"limits":{"deadline_ms":300000,"memory_bytes":67108864,"memory_used_bytes":"[size]"},"log":[],"objects":[{"kind":"path","name":"/srv"}],"outcome":"would-change","prerequisites":[],"reason":null,"refresh":null,"source":"site.hcl:2"}}
+    {"record":"resource","version":1,"seq":2,"resource":{"action":"create","changes":[{"after":"sha256:[digest]","attribute":"content","before":null,"diff":"@@ -0,0 +1,2 @@\n+one\n+two\n","path":"/srv/note","reason":"set on creation"},{"after":"file","attribute":"ensure","before":"absent","diff":null,"reason":"does not exist"},{"after":"0640","attribute":"mode","before":null,"diff":null,"reason":"set on creation"}],"drift":false,"duration_us":"[duration]","failure":null,"id":"file.note","incomplete_preview":null,"limits":{"deadline_ms":300000,"memory_bytes":67108864,"memory_used_bytes":"[size]"},"log":[],"objects":[{"kind":"path","name":"/srv/note"}],"outcome":"would-change","prerequisites":[],"reason":null,"refresh":null,"source":"site.hcl:8"}}
     {"record":"resource","version":1,"seq":3,"resource":{"action":"skip","changes":[],"drift":false,"duration_us":"[duration]","failure":null,"id":"file.gated","incomplete_preview":null,"is_unselected":true,"limits":null,"log":[],"outcome":"skipped","prerequisites":[],"reason":"`control { if }` is false on this node","refresh":null}}
     {"record":"result","version":1,"seq":4,"command":"plan","exit":0,"outcome":"done","data":{"bundle":"sha256:[digest]","ended":"[time]","files_read":0,"mode":"noop","modules":{"file":"sha256:[digest]"},"notes":[],"owner":"site","report_version":2,"run":null,"serial":0,"started":"[time]","summary":{"blocked":0,"changed":0,"drifted":0,"failed":0,"skipped":1,"stuck":0,"total":3,"unchanged":0,"unknown":0,"would_change":2}}}
     "#);
@@ -236,12 +238,12 @@ resource "file" "free" {
     --- stdout
     apply of site
 
-      ! file.lost failed
+      ! file.lost failed: /no/such/directory/lost
           error: path: the parent directory does not exist
           hint: declare the parent directory as well, or set `parents = true`
 
       ? file.later is blocked: requires `file.lost` (failed)
-      + file.free created
+      + file.free created: /etc/free
 
     apply: 1 created, 1 failed, 1 blocked
     ");

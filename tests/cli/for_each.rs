@@ -55,20 +55,20 @@ fn new_key_changes_only_its_resources() {
     --- stdout
     plan of site
 
-      + file.site["api"] will be created
+      + file.site["api"] will be created: /srv/api
           ensure  = "directory"
           parents = "/srv"
 
-      + file.site["www"] will be created
+      + file.site["www"] will be created: /srv/www
           ensure  = "directory"
           parents = "/srv"
 
-      + file.page["api"] will be created
+      + file.page["api"] will be created: /srv/api/index
           content:
             +api on testos
             \ No newline at end of file
 
-      + file.page["www"] will be created
+      + file.page["www"] will be created: /srv/www/index
           content:
             +www on testos
             \ No newline at end of file
@@ -138,10 +138,12 @@ fn instance_is_named_everywhere() {
     --- stdout
     plan of site
 
-      ~ file.a["b \"c\"/\u0024{d}"] will be updated (drift: changed since the last run)
+      ~ file.a["b \"c\"/\u0024{d}"] will be updated: /etc/a (drift: changed since the last run)
           content:
             sensitive, not shown
 
+    to review:
+      not shown: the content of /etc/a
     plan: 1 to update, 1 unchanged
     "#);
     assert_snapshot!(node.run(&["disown", "site", "path:/etc/a"]), @r#"

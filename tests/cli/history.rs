@@ -161,7 +161,7 @@ fn show_starts_with_failure_cause() {
     hint: declare the parent directory as well, or set `parents = true`
     serial 0, bundle [short], began [time], took [duration], by [user]
 
-      ! file.lost failed
+      ! file.lost failed: /no/such/directory/lost
           error: path: the parent directory does not exist
           hint: declare the parent directory as well, or set `parents = true`
 
@@ -181,10 +181,10 @@ fn show_lists_every_resource() {
     run [run]: apply of `site`, converged
     serial 0, bundle [short], began [time], took [duration], by [user]
 
-      + file.directory created
+      + file.directory created: /srv
           ensure = "directory"
 
-      + file.note created
+      + file.note created: /srv/note
           mode = "0640"
 
     apply: 2 created

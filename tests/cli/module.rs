@@ -165,10 +165,10 @@ fn inspect_rejects_non_component() {
 #[test]
 fn new_never_overwrites_crate() {
     let node = node();
-    assert_snapshot!(node.run(&["module", "new", "greeting"]), @r"
+    assert_snapshot!(node.run(&["module", "new", "greeting"]), @"
     exit 0
     --- stderr
-    wrote a crate for `greeting` to `greeting`, 121 files
+    wrote a crate for `greeting` to `greeting`, 122 files
     next: edit `src/lib.rs` in that directory, and run there
       cargo test --lib
       runtime module build -o greeting.wasm
@@ -287,7 +287,7 @@ fn new_module_runs_within_grant() {
     --- stdout
     apply of site
 
-      + greeting.hello created
+      + greeting.hello created: /srv/hello
           text = "Hello"
 
     apply: 1 created

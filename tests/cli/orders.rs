@@ -219,21 +219,23 @@ fn plan_shows_resources_awaiting_change() {
     --- stdout
     plan of site
 
-      + file.a will be created
+      + file.a will be created: /srv/a
           content:
             +a
 
-      + hostile.it will be created
+      + hostile.it will be created: /srv/it
 
-      + file.reader will be created
+      + file.reader will be created: /srv/reader
           may change more: reads `hostile.it.stamp`, which is known only after the change of `hostile.it`
 
-      + hostile.other will be created
+      + hostile.other will be created: /srv/it2
 
-      + file.z will be created
+      + file.z will be created: /srv/z
           content:
             +z
 
+    to review:
+      unknown: what the third-party code of `hostile` does
     plan: 5 to create
     ");
     node.run(&["apply", "site.wasm.tar", "--policy", "policy.hcl"]).success();

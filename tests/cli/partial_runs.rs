@@ -62,7 +62,7 @@ fn partial_run_deletes_nothing() {
     --- stdout
     apply of site
 
-      + file.new created
+      + file.new created: /etc/new
           mode = "0644"
 
       > file.other is skipped: a partial run deletes nothing that is no longer declared (and 1 more, shown with -v)

@@ -80,37 +80,37 @@ fn role_declares_resources_for_each_use() {
     --- stdout
     plan of site
 
-      + role.web["api"].file.vhost will be created
+      + role.web["api"].file.vhost will be created: /etc/sites/api
           parents = "/etc/sites"
           content:
             +listen 8080 as api
 
-      + role.web["www"].file.vhost will be created
+      + role.web["www"].file.vhost will be created: /etc/sites/www
           parents = "/etc/sites"
           content:
             +listen 80 as www
 
-      + role.status.file.vhost will be created
+      + role.status.file.vhost will be created: /etc/sites/status
           parents = "/etc/sites"
           content:
             +listen 80 as status
 
-      + role.web["api"].role.page.file.index will be created
+      + role.web["api"].role.page.file.index will be created: /srv/api
           parents = "/srv"
           content:
             +hello
 
-      + role.web["www"].role.page.file.index will be created
+      + role.web["www"].role.page.file.index will be created: /srv/www
           parents = "/srv"
           content:
             +hello
 
-      + role.status.role.page.file.index will be created
+      + role.status.role.page.file.index will be created: /srv/status
           parents = "/srv"
           content:
             +hello
 
-      + file.list will be created
+      + file.list will be created: /etc/sites.list
           content:
             +api:8080
             +www:80
@@ -130,15 +130,15 @@ fn role_declares_resources_for_each_use() {
     --- stdout
     plan of site
 
-      + role.web["new"].file.vhost will be created
+      + role.web["new"].file.vhost will be created: /etc/sites/new
           content:
             +listen 81 as new
 
-      + role.web["new"].role.page.file.index will be created
+      + role.web["new"].role.page.file.index will be created: /srv/new
           content:
             +hello
 
-      ~ file.list will be updated
+      ~ file.list will be updated: /etc/sites.list
           content:
             @@ -1,4 +1,5 @@
              api:8080
@@ -304,7 +304,7 @@ fn manifest_can_be_a_directory() {
     --- stdout
     plan of site
 
-      + file.a will be created
+      + file.a will be created: /etc/a
 
     plan: 1 to create
     ");

@@ -87,32 +87,32 @@ fn plan_shows_whole_server() {
     insta::assert_snapshot!(plan.stdout, @r#"
     plan of web
 
-      + package.web will be created by apt
+      + package.web will be created: mini-httpd
           version = "1.30-3"
 
-      + group.web will be created
+      + group.web will be created: web
 
-      + user.web will be created
+      + user.web will be created: web
           group = "web"
           shell = "/usr/sbin/nologin"
 
-      + file.pages will be created
+      + file.pages will be created: /srv/web
           ensure = "directory"
           mode   = "0755"
 
-      + file.page will be created
+      + file.page will be created: /srv/web/index.html
           mode = "0644"
           content:
             +it works
 
-      + file.conf will be created
+      + file.conf will be created: /etc/web.conf
           mode = "0644"
           content:
             +host=127.0.0.1
             +port=8080
             +dir=/srv/web
 
-      + file.unit will be created
+      + file.unit will be created: /etc/systemd/system/web.service
           mode = "0644"
           content:
             +[Service]
@@ -121,7 +121,7 @@ fn plan_shows_whole_server() {
             +[Install]
             +WantedBy=multi-user.target
 
-      ~ service.web will be updated by systemd
+      ~ service.web will be updated: web.service
           enabled = true (does not exist yet)
           ensure  = "running" (does not exist yet)
           may change more: the service does not exist on this node yet

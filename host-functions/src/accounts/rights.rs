@@ -24,6 +24,9 @@ const MAX_RIGHTS_OF_FILE: usize = 5_000;
 
 const MAX_NAME_BYTES: usize = 60;
 
+/// Start of the identity of the right to use a key without any restriction.
+const WITHOUT_OPTIONS: &str = "without options ";
+
 /// The place where a right is written down.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -106,6 +109,13 @@ impl Right {
     }
 }
 
+/// Returns the description of each of `rights` that `others` does not contain.
+fn missing_rights(rights: &[Right], others: &[Right]) -> BTreeSet<String> {
+    let others: BTreeSet<&str> = others.iter().map(|right| right.identity.as_str()).collect();
+    let missing = rights.iter().filter(|right| !others.contains(right.identity.as_str()));
+    missing.map(|right| right.description.clone()).collect()
+}
+
 fn quoted(name: &str) -> String {
     format!("`{}`", escape(&truncate(name, MAX_NAME_BYTES)))
 }
@@ -148,7 +158,7 @@ pub(crate) fn rights_in_file(source: &RightSource, path: &[u8], text: &str) -> V
 
             // Only the type precedes the data. Options such as `from=` take this second right away.
             if position == 1 {
-                add(format!("without options {data}"), description.clone());
+                add(format!("{WITHOUT_OPTIONS}{data}"), description.clone());
             }
             add(data.to_owned(), description);
         }
@@ -267,6 +277,12 @@ impl Node {
         key_files.chain([RightSource::Account(name.to_owned())]).collect()
     }
 
+    /// Returns true if somebody has a key or a password for the account.
+    pub fn has_login(&self, name: &str) -> bool {
+        let account = Right::account(name);
+        self.rights_of_account(name).iter().any(|right| right.identity == account.identity)
+    }
+
     fn rights_of_account(&self, name: &str) -> Vec<Right> {
         let Ok(Some(user)) = self.user(name) else { return Vec::new() };
         // The private group of an account gives nothing, so a run may always put the account back into it.
@@ -316,6 +332,41 @@ impl HostContext {
             }
         }
         rights
+    }
+
+    /// Returns the descriptions of the rights that a file gains and loses with this content. `None` deletes the file.
+    pub fn changed_rights_of_file(
+        &self,
+        path: &[u8],
+        content: Option<&FileContent>,
+    ) -> [BTreeSet<String>; 2] {
+        let node = self.node();
+        let source = node.right_source(path);
+        if !(node.lists_access(path) || source == RightSource::Sshd) {
+            return Default::default();
+        }
+
+        let bytes = node.root().read_file(path, MAX_FILE_BYTES).ok().flatten().unwrap_or_default();
+        let bytes = Zeroizing::new(bytes);
+        let mut before = rights_in_file(&source, path, &String::from_utf8_lossy(&bytes));
+        let after = content.map(|content| self.planned_rights_of_file(path, content));
+        let mut after = after.unwrap_or_default();
+
+        // The earlier content may have been sensitive, and a description has a word of it.
+        if self.permissions().assets.keys().any(|asset| matches!(asset, AssetName::Secret(_)))
+            || self.permissions().conceals_content()
+        {
+            let hidden = format!("a credential in {}", escape_bytes(path));
+            before
+                .iter_mut()
+                .chain(&mut after)
+                .for_each(|right| right.description.clone_from(&hidden));
+        }
+
+        let given = missing_rights(&after, &before);
+        // A key that only gets an option is still valid.
+        before.retain(|right| !right.identity.starts_with(WITHOUT_OPTIONS));
+        [given, missing_rights(&before, &after)]
     }
 
     /// Returns the rights of an account that this resource declares, and puts into `groups`.

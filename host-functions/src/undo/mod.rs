@@ -25,7 +25,7 @@ pub use declared_state::DeclaredState;
 pub use log::{Log, RecordedModule};
 pub(crate) use log::{RecordedCommand, RecordedSecrets, UndoAction};
 pub use login::UndoPass;
-pub use plan::{StepEffect, Undo, UndoCause, UndoStep};
+pub use plan::{StepCommand, StepEffect, Undo, UndoCause, UndoStep};
 pub use policy::UndoPolicy;
 pub use recorder::Recorder;
 pub(crate) use state::{

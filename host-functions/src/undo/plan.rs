@@ -61,9 +61,22 @@ pub struct UndoStep {
     pub warning: Option<&'static str>,
     /// Names of the revoked rights that the step gives back. `None` if it gives no access back.
     pub returned_access: Option<Vec<String>>,
+    /// The command that the step runs.
+    pub command: Option<StepCommand>,
+    /// The service that the step restarts.
+    pub restarted: Option<String>,
     /// Limit of today's policy for a file that holds a secret.
     pub(super) secret_limit: Option<SecretLimit>,
     pub(super) source: LogPosition,
+}
+
+/// The command of an [`UndoStep`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StepCommand {
+    /// Program and arguments. `None` is a sensitive argument.
+    pub line: Vec<Option<String>>,
+    /// Name or ID of the user. `None` is the user of the run.
+    pub user: Option<String>,
 }
 
 /// Result of a step.
@@ -229,6 +242,16 @@ impl Undo {
                 _ => effect,
             };
             let mut step = UndoStep::new(resource, subject, effect, LogPosition::Action(index));
+            match action {
+                UndoAction::Repeat(command) | UndoAction::Undo(command) => {
+                    let user = command.inputs.user.clone();
+                    step.command = Some(StepCommand { line: command.line.clone(), user });
+                }
+                UndoAction::Refresh { service, is_reload: false } => {
+                    step.restarted = Some(service.to_string());
+                }
+                _ => {}
+            }
             if step.is_change() && log.revokers.contains(resource) {
                 match cause {
                     UndoCause::Failure => step.effect = StepEffect::Keep(STAYS_REVOKED.to_owned()),
@@ -390,6 +413,8 @@ impl UndoStep {
             diff: None,
             warning: None,
             returned_access: None,
+            command: None,
+            restarted: None,
             secret_limit: None,
             source,
         }

@@ -71,6 +71,8 @@ pub mod account;
 
 mod access;
 
+mod impact;
+
 pub mod definition;
 
 pub mod rules;
@@ -161,6 +163,7 @@ pub use definition::{Compiled, Definition};
 pub use diagnostic::DefinitionResult;
 pub use ensure::{Ensure, Presence, Vocabulary};
 pub use file_name::FileName;
+pub use impact::{Impact, ImpactKind};
 pub use mode::Mode;
 pub use node::{HostCall, NodeResult, Progress};
 pub use output::Output;

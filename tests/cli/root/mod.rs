@@ -9,4 +9,5 @@ mod permissions;
 pub(crate) mod programs;
 mod progress;
 mod retries;
+mod review;
 mod revoked_access;

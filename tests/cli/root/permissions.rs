@@ -317,27 +317,27 @@ fn unprivileged_run_changes_only_own_files() {
     --- stdout
     plan of others
 
-      + file.mine will be created
+      + file.mine will be created: /srv/mine
           mode = "0600"
           content:
             +mine
 
-      + file.closed will be created
+      + file.closed will be created: /srv/closed/file
           content:
             +not mine
 
-      ! file.hidden failed
+      ! file.hidden failed: /srv/hidden/file
           error: cannot inspect the path: the operating system refused: accessing the parent directories of `/srv/hidden/file`: Permission denied
 
-      + file.given will be created
+      + file.given will be created: /srv/given
           owner = "root"
           content:
             +for root
 
-      ~ file.theirs will be updated
+      ~ file.theirs will be updated: /srv/theirs
           mode = "0644" -> "0666" (less permissive than declared)
 
-      + file.after will be created
+      + file.after will be created: /srv/after
           content:
             +after
 
@@ -348,20 +348,20 @@ fn unprivileged_run_changes_only_own_files() {
     --- stdout
     apply of others
 
-      + file.mine created
+      + file.mine created: /srv/mine
           mode = "0600"
 
-      ! file.closed failed
+      ! file.closed failed: /srv/closed/file
           error: cannot write the new file: the operating system refused: creating a staged file next to `/srv/closed/file`: Permission denied
 
-      ! file.hidden failed
+      ! file.hidden failed: /srv/hidden/file
           error: cannot inspect the path: the operating system refused: accessing the parent directories of `/srv/hidden/file`: Permission denied
 
-      ! file.given failed
+      ! file.given failed: /srv/given
           owner = "root"
           error: cannot write the new file: the operating system refused: changing the owner of `/srv/given`: Operation not permitted
 
-      ! file.theirs failed
+      ! file.theirs failed: /srv/theirs
           mode = "0644" -> "0666" (less permissive than declared)
           error: cannot set owner, group and mode: the operating system refused: changing the mode of `/srv/theirs`: Operation not permitted
 
@@ -414,7 +414,7 @@ fn unprivileged_state_is_in_home() {
     --- stdout
     apply of own
 
-      + file.note created
+      + file.note created: $TEST/home/note
 
     apply: 1 created
     ");

@@ -96,35 +96,52 @@ resource "exec" "idle" {
 }
 "#,
     );
-    assert_snapshot!(plan(&node), @r#"
+    assert_snapshot!(plan(&node), @"
     exit 0
     --- stdout
     plan of site
 
       ~ exec.made will be updated
-          shell = "echo made > /srv/made; echo echoed" (`/srv/made` does not exist)
+          command as root: /bin/sh -c 'echo made > /srv/made; echo echoed'
+          because: `/srv/made` does not exist
           no undo: nothing records what `/bin/sh` changes
 
       ~ exec.marked will be updated
-          command = "/bin/touch /srv/marked" (`unless` is false: exited with code 1; `only_if` is true)
+          command as root: /bin/touch /srv/marked
+          guard as root: /bin/test -e /srv/marked
+          guard as root: /bin/test -e /srv/keep
+          because: `unless` is false: exited with code 1; `only_if` is true
           no undo: nothing records what `/bin/touch` changes
 
+      = exec.idle is unchanged
+          guard as root: /bin/test -e /srv/absent
+
+    to review:
+      runs: exec.made as root: /bin/sh -c 'echo made > /srv/made; echo echoed'
+      runs: the guard of exec.marked as root: /bin/test -e /srv/marked
+      runs: the guard of exec.marked as root: /bin/test -e /srv/keep
+      runs: exec.marked as root: /bin/touch /srv/marked
+      runs: the guard of exec.idle as root: /bin/test -e /srv/absent
+      no undo: exec.made, exec.marked
+      unknown: what the commands change
     plan: 2 to update, 1 unchanged
-    "#);
+    ");
     assert!(!node.root().join("srv/made").exists());
-    assert_snapshot!(apply(&node), @r#"
+    assert_snapshot!(apply(&node), @"
     exit 0
     --- stdout
     apply of site
 
       ~ exec.made updated
-          shell = "echo made > /srv/made; echo echoed" (`/srv/made` does not exist)
+          command as root: /bin/sh -c 'echo made > /srv/made; echo echoed'
+          because: `/srv/made` does not exist
 
       ~ exec.marked updated
-          command = "/bin/touch /srv/marked" (`unless` is false: exited with code 1; `only_if` is true)
+          command as root: /bin/touch /srv/marked
+          because: `unless` is false: exited with code 1; `only_if` is true
 
     apply: 2 updated, 1 unchanged
-    "#);
+    ");
     assert_eq!(node.read("root/srv/made"), "made\n");
     assert!(node.root().join("srv/marked").exists() && !node.root().join("srv/idle").exists());
     assert_contains(&plan(&node).success(), "plan: no changes, 3 unchanged");
@@ -221,7 +238,8 @@ resource "exec" "failing" {
     apply of site
 
       ! exec.failing failed
-          shell = "echo x >> /srv/tries; echo 'no luck' >&2; exit 3" (`always` is true)
+          command as root: /bin/sh -c "echo x >> /srv/tries; echo 'no luck' >&2; exit 3"
+          because: `always` is true
           error: the command failed after 3 attempts: exited with code 3, expected 0
           hint: the command printed: no luck
           state: unknown, may have changed
@@ -340,7 +358,7 @@ resource "file" "config" {{
     --- stdout
     apply of site
 
-      ! file.config failed
+      ! file.config failed: /srv/config
           content:
             @@ -1 +1 @@
             -good
@@ -407,18 +425,20 @@ resource "file" "after" {{
     let node = compiled(&manifest(
         "echo x >> /srv/asked; test $(grep -c x /srv/asked) -ge 2 && echo PAGE OK '| a=1' || exit 2",
     ));
-    assert_snapshot!(plan(&node), @"
+    assert_snapshot!(plan(&node), @r"
     exit 0
     --- stdout
     plan of site
 
-      + file.page will be created
+      + file.page will be created: /srv/page
           content:
             +hello
-          health: checked after the change
+          health check as root: /bin/sh -c 'echo x >> /srv/asked; test $(grep -c x /srv/asked) -ge 2 && echo PAGE OK '\''| a=1'\'' || exit 2'
 
-      + file.after will be created
+      + file.after will be created: /srv/after
 
+    to review:
+      runs: the health check of file.page as root: /bin/sh -c 'echo x >> /srv/asked; test $(grep -c x /srv/asked) -ge 2 && echo PAGE OK '\''| a=1'\'' || exit 2'
     plan: 2 to create
     ");
     assert!(!node.root().join("srv/asked").exists(), "a plan must not run the command");
@@ -427,10 +447,10 @@ resource "file" "after" {{
     --- stdout
     apply of site
 
-      + file.page created
+      + file.page created: /srv/page
           health: ok after 2 tries: PAGE OK
 
-      + file.after created
+      + file.after created: /srv/after
 
     apply: 2 created
     ");

@@ -94,6 +94,7 @@ fn sample() -> Catalog {
         catalog_version: CATALOG_VERSION,
         has_rollout: false,
         is_nameless: false,
+        role_arguments: Default::default(),
         skipped_roles: Vec::new(),
         systems: Default::default(),
         language_version: LANGUAGE_VERSION,

@@ -58,11 +58,28 @@ fn production_server_takes_30_lines_and_one_apply() {
     );
 
     assert_eq!(hosts.typed("unmanaged --on web1 --accept").0, Some(0));
+    let plan = |max_lines: usize| {
+        let output = hosts.typed("plan --on web1 --var-file secrets.hcl").1;
+        let output = runtime_command::wrap::wrap(&output, Some(100));
+        assert!(output.lines().count() <= max_lines, "{output}");
+        output
+    };
+    let first_plan = plan(90);
+    for text in ["localhost:5000/shop:1", "/etc/sudoers.d/people", "opens ports: ", "443/tcp"] {
+        assert!(first_plan.contains(text), "{first_plan}");
+    }
+
     for expected in [2, 0] {
         let (code, output) =
             hosts.typed("apply --on web1 --var-file secrets.hcl --detailed-exitcode");
         assert_eq!(code, Some(expected), "{output}");
     }
+
+    let deployed = std::fs::read_to_string(hosts.path("site.hcl")).unwrap();
+    plan(2);
+    hosts.write("site.hcl", deployed.replace("shop:1", "shop:2"));
+    plan(8);
+    hosts.write("site.hcl", deployed);
 
     let (code, findings) = hosts.typed("unmanaged --on web1");
     assert!(code == Some(0) && findings.matches("\n  + ").count() <= 5, "{findings}");

@@ -187,6 +187,18 @@ pub trait Simple: Resource {
         Vec::new()
     }
 
+    /// Returns the ports and the access of this declaration, for the summary of a plan. Only for built-in types.
+    #[doc(hidden)]
+    fn impacts(&self) -> Vec<crate::Impact> {
+        Vec::new()
+    }
+
+    /// Returns true if nobody has changed the object, which differs only because its source has a newer version. The
+    /// plan then shows no drift.
+    fn is_outdated(&self, _found: &Self) -> Result<bool> {
+        Ok(false)
+    }
+
     /// Returns what is wrong with the existing object beside its attributes, such as "expires soon". The plan lists each
     /// problem, and the apply calls [`set`](Self::set).
     fn problems(&self) -> Result<Vec<String>> {

@@ -155,7 +155,7 @@ impl<T: Simple> Definition for SimpleType<T> {
                 .more
                 .push(("uses".to_owned(), Value::from_iter(uses.iter().map(as_json)).to_string()));
         }
-        Ok(flags.into_iter().fold(semantics, Semantics::capability))
+        Ok(flags.into_iter().fold(semantics, Semantics::capability).impacts(declared.impacts()))
     }
 
     /// Keeps the secrets, since one may be the login to the server. The host would drop an optional one.
@@ -438,10 +438,20 @@ impl<T: Simple> ResourceType for SimpleType<T> {
         {
             program.user = Some(user.unwrap_or("*").to_owned());
         }
+
+        // The host finds no drift in an object that is as the last run has observed it.
+        let declared = declaration::<T>(desired)?;
+        let is_outdated = match &found {
+            Some(found) if action == Action::Update => declared.is_outdated(found)?,
+            _ => false,
+        };
+        let recorded = || json::parse(context.prior.as_ref()?.observed.as_ref()?).ok();
+
         Ok(CheckResult::NeedsApply(Needed {
             requests,
             handles_refresh: is_new,
-            irreversible: declaration::<T>(desired)?.why_no_undo(action),
+            irreversible: declared.why_no_undo(action),
+            observed: is_outdated.then(recorded).flatten(),
             ..Needed::new(action, changes, SimpleWork { desired: desired.clone(), found, is_new })
         }))
     }

@@ -12,7 +12,7 @@ use firewalls::declared::DeclaredRule;
 use firewalls::published::{self, WantedPort};
 use runtime_sdk::simple::*;
 use runtime_sdk::unstable::containers::{self, Action, Declaration};
-use runtime_sdk::{Effect, Facilities, Sensitive, log};
+use runtime_sdk::{Effect, Facilities, Impact, ImpactKind, Sensitive, log};
 
 /// A container of Docker or podman.
 #[derive(Resource, Clone)]
@@ -382,6 +382,32 @@ impl Simple for Container {
             .into_iter()
             .map(|(kind, name)| Effect::object(kind.domain(), &name, &["use"]));
         objects.chain([Effect::object("container-name", &self.name, verbs)]).collect()
+    }
+
+    fn impacts(&self) -> Vec<Impact> {
+        let name = &self.name;
+        let mut impacts = Vec::new();
+        for WantedPort { address, outer, protocol, .. } in self.wanted_ports() {
+            let place = match address.trim_matches(['[', ']']).parse::<IpAddr>() {
+                Ok(address) if address.is_loopback() => continue,
+                Ok(address) if !address.is_unspecified() => format!(" on {address}"),
+                _ => String::new(),
+            };
+            let outer = if outer.is_empty() { "any" } else { &outer };
+            let subject = format!("{outer}/{protocol}{place} (container {name})");
+            impacts.push(ImpactKind::OpensPort.on(subject, "ports"));
+        }
+
+        // An archive needs the same grant, but gives the running container nothing.
+        let settings = Settings { archive: None, ..self.settings() };
+        if let Some(setting) = settings.privileged_setting() {
+            let subject = format!("the server to the container `{name}` (`{setting}`)");
+            impacts.push(ImpactKind::GivesAccess.on(subject, "options"));
+        }
+        if !self.running {
+            impacts.push(ImpactKind::Stops.on(format!("container {name}"), "running"));
+        }
+        impacts
     }
 
     fn orders(&self) -> Vec<Order> {

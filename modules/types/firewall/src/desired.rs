@@ -6,8 +6,8 @@ use firewalls::nftables::{self, CHAIN, DIRECTORY, INCLUDE, TABLE};
 use firewalls::{FIREWALLD, Provider};
 use runtime_sdk::simple::require;
 use runtime_sdk::{
-    AttributeType, DefinitionResult, Diagnostic, Effect, FileName, Footprint, OwnedFile, Presence,
-    Semantics,
+    AttributeType, DefinitionResult, Diagnostic, Effect, FileName, Footprint, ImpactKind,
+    OwnedFile, Presence, Semantics,
 };
 use serde::{Deserialize, Serialize};
 
@@ -204,6 +204,9 @@ impl Desired {
             may_end_login: true,
             ..Semantics::new(footprint(&self.name, self.provider), TIMEOUT)
         };
-        Ok(capabilities.into_iter().fold(semantics, Semantics::capability))
+
+        let filters = self.incoming.map_or(self.rules.is_none(), |policy| policy != Policy::Allow);
+        let closed = filters.then(|| ImpactKind::ClosesPort.on("all without a rule", "incoming"));
+        Ok(capabilities.into_iter().fold(semantics, Semantics::capability).impacts(closed))
     }
 }

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 
 use entry::{ANY, Entry};
 use firewalls::{FIREWALLD, Provider};
-use runtime_sdk::log;
 use runtime_sdk::simple::*;
+use runtime_sdk::{Impact, ImpactKind, log};
 
 /// One rule for incoming connections, for ufw, firewalld or nftables.
 #[derive(Resource, Clone)]
@@ -259,6 +259,24 @@ impl Simple for Rule {
             "interface",
             "must be the name of a network interface",
         )
+    }
+
+    fn impacts(&self) -> Vec<Impact> {
+        let kind = if self.action == Action::Allow {
+            ImpactKind::OpensPort
+        } else {
+            ImpactKind::ClosesPort
+        };
+        let mut ports = match self.ports() {
+            Some(ports) => format!("{ports}/{}", self.protocol_name()),
+            None => "all".to_owned(),
+        };
+        ports.extend(self.interface.iter().map(|interface| format!(" on {interface}")));
+
+        let subject = |source: &String| {
+            if source == ANY { ports.clone() } else { format!("{ports} from {source}") }
+        };
+        self.from.iter().map(|source| kind.on(subject(source), "from")).collect()
     }
 
     fn orders(&self) -> Vec<Order> {

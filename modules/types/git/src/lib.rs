@@ -253,6 +253,15 @@ impl Simple for Checkout {
         Ok(Some(Self { url: without_password(&url), revision, ..self.clone() }))
     }
 
+    fn is_outdated(&self, found: &Self) -> Result<bool> {
+        // With local changes, `found.revision` is more than a commit.
+        if found.url != self.url || found.revision.contains(',') {
+            return Ok(false);
+        }
+        let reference = format!("refs/deployed/{}", found.revision);
+        Ok(!self.inside(&["for-each-ref", "--count=1", &reference]).query()?.is_empty())
+    }
+
     /// Unlike `git clone`, each step can be repeated, and works in a directory that has files.
     fn set(&self, _found: Option<&Self>) -> Result<()> {
         let run = |arguments: &[&str]| self.online(self.inside(arguments)).run();

@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use runtime_sdk::{
     AccountId, AccountName, Attributes, Capability, Catalog, Claim, Compiled, Definition,
-    DefinitionResult, Diagnostic, Edge, Effect, Footprint, Parameters, Part, Presence, ResourceId,
-    Semantics,
+    DefinitionResult, Diagnostic, Edge, Effect, Footprint, ImpactKind, Parameters, Part, Presence,
+    ResourceId, Semantics,
 };
 use serde::{Deserialize, Serialize};
 
@@ -104,7 +104,12 @@ impl Definition for Group {
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         let capabilities =
             actions(desired.ensure).iter().map(|action| format!("accounts.{action}")).collect();
-        Ok(Semantics { capabilities, ..Semantics::of::<Self>(desired, TIMEOUT)? })
+        let memberships = desired.members.iter().flatten().map(|member| {
+            ImpactKind::GivesAccess
+                .on(format!("the group `{}` of `{}`", desired.name.0, member.0), "members")
+        });
+        Ok(Semantics { capabilities, ..Semantics::of::<Self>(desired, TIMEOUT)? }
+            .impacts(memberships))
     }
 
     fn relationships(

@@ -135,7 +135,7 @@ fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observa
                 "the package index is fetched first, and may contain another version".to_owned()
             }
         };
-        let mut needed = needed(desired, changes, found);
+        let mut needed = needed(desired, changes, found)?;
         needed.incomplete_preview = Some(preview);
         needed.prerequisite = Some(REFRESH_INDEX.to_owned());
         return Ok(CheckResult::NeedsApply(needed));
@@ -154,19 +154,28 @@ fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observa
             ..Reading::default()
         }));
     }
-    Ok(CheckResult::NeedsApply(needed(desired, changes, found)))
+    Ok(CheckResult::NeedsApply(needed(desired, changes, found)?))
 }
 
-fn needed(desired: &Desired, changes: Vec<Change>, found: Observation) -> Needed<Observation> {
+fn needed(
+    desired: &Desired,
+    changes: Vec<Change>,
+    found: Observation,
+) -> NodeResult<Needed<Observation>> {
     let action = action(desired, &found);
+    let keeps_version = |change: &Change| {
+        change.attribute == "hold" || change.before.as_deref() == Some("\"automatic\"")
+    };
     let loses_version = action == Action::Delete
-        || (action == Action::Update && changes.iter().any(|change| change.attribute != "hold"));
+        || (action == Action::Update && !changes.iter().all(keeps_version));
     let reason =
         "the earlier version returns only with `--packages`, and only while a repository has it";
-    Needed {
+    Ok(Needed {
         irreversible: loses_version.then(|| reason.to_owned()),
+        // The host then knows that a newer version in a repository is no drift.
+        observed: Some(drift_state(&found)?),
         ..Needed::new(action, changes, found)
-    }
+    })
 }
 
 fn not_offered_message(desired: &Desired) -> String {

@@ -16,9 +16,9 @@ use std::time::Duration;
 use attributes::Attributes;
 use runtime_sdk::{
     Action, Capability, Catalog, CheckResult, Claim, Compiled, Context, Definition,
-    DefinitionResult, Edge, EffectClass, Footprint, InterruptedOperation, Needed, NodeResult,
-    Outcome, Parameters, Reading, ResourceId, ResourceType, Safety, Semantics, Value, Verification,
-    selected_provider,
+    DefinitionResult, Edge, EffectClass, Footprint, ImpactKind, InterruptedOperation, Needed,
+    NodeResult, Outcome, Parameters, Reading, ResourceId, ResourceType, Safety, Semantics, Value,
+    Verification, selected_provider,
 };
 use service_provider::{
     Activity, DAEMON_RELOAD, Desired, Identity, Observation, OnRefresh, starts_anew,
@@ -59,7 +59,9 @@ impl Definition for Service {
         let mut semantics =
             Semantics::new(desired.footprint(), TIMEOUT).prerequisite(DAEMON_RELOAD);
         semantics.accepts_refresh = true;
-        Ok(semantics)
+
+        let stops = desired.ensure == Some(service_provider::Ensure::Stopped);
+        Ok(semantics.impacts(stops.then(|| ImpactKind::Stops.on(desired.name.unit(), "ensure"))))
     }
 
     /// A service has no deletion. One that leaves its manifest only takes a last refresh.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use runtime_sdk::{DefinitionResult, Diagnostic, Presence, Semantics};
+use runtime_sdk::{DefinitionResult, Diagnostic, Impact, ImpactKind, Presence, Semantics};
 
 use crate::attributes::Membership;
 use crate::desired::Desired;
@@ -49,6 +49,8 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     for right in required_permissions(desired) {
         semantics = semantics.capability(right);
     }
+
+    let semantics = semantics.impacts(impacts(desired));
     match &desired.password_hash {
         None => Ok(semantics),
         Some(hash) => match hash.name() {
@@ -56,6 +58,34 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
             None => Err(Diagnostic::at("password_hash", "the password hash has no asset").into()),
         },
     }
+}
+
+fn impacts(desired: &Desired) -> Vec<Impact> {
+    let name = &desired.name.0;
+    if desired.is_disabled() {
+        return vec![ImpactKind::EndsAccess.on(format!("the account `{name}`"), "disabled")];
+    }
+
+    let membership = |group: &str, attribute| {
+        ImpactKind::GivesAccess.on(format!("the group `{group}` of `{name}`"), attribute)
+    };
+    let groups = desired.groups.iter().flatten();
+    let mut impacts: Vec<_> = groups.map(|group| membership(&group.0, "groups")).collect();
+
+    // The private group of an account gives nothing.
+    let primary = match serde_json::json!(desired.group) {
+        serde_json::Value::String(group) => Some(group),
+        id => id.as_u64().map(|id| id.to_string()),
+    };
+    impacts.extend(primary.filter(|group| group != name).map(|group| membership(&group, "group")));
+
+    let password = format!("the password of `{name}`");
+    if desired.locked == Some(true) {
+        impacts.push(ImpactKind::EndsAccess.on(password, "locked"));
+    } else if desired.password_hash.is_some() {
+        impacts.push(ImpactKind::GivesAccess.on(password, "password_hash"));
+    }
+    impacts
 }
 
 fn required_permissions(desired: &Desired) -> Vec<&'static str> {

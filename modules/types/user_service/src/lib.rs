@@ -1,9 +1,9 @@
 //! Resource type `user_service`: a unit of the systemd that belongs to a user.
 
-use runtime_sdk::Effect;
 use runtime_sdk::processes::pause;
 use runtime_sdk::simple::*;
 use runtime_sdk::unstable::user_units::{self, Action};
+use runtime_sdk::{Effect, Impact, ImpactKind};
 
 const VERBS: &[&str] = &["read", "start", "stop", "restart", "enable", "disable"];
 
@@ -78,6 +78,11 @@ impl Simple for Unit {
 
     fn orders(&self) -> Vec<Order> {
         vec![Order::after("user", &[self.user.as_str().into()])]
+    }
+
+    fn impacts(&self) -> Vec<Impact> {
+        let stops = (!self.running).then(|| ImpactKind::Stops.on(self.full_name(), "running"));
+        stops.into_iter().collect()
     }
 
     fn uses(&self) -> Vec<Effect> {

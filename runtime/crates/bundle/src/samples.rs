@@ -91,6 +91,7 @@ pub(super) fn catalog_of(component: &[u8], assets: &[BundleAsset]) -> Catalog {
         catalog_version: CATALOG_VERSION,
         has_rollout: false,
         is_nameless: false,
+        role_arguments: Default::default(),
         skipped_roles: Vec::new(),
         systems: Default::default(),
         language_version: LANGUAGE_VERSION,

@@ -18,7 +18,7 @@ impl LiveResults {
     pub fn new(output: &CommandOutput, mode: RunMode) -> Self {
         let options = output.options();
         let is_watched = options.stdout_width.is_some() && options.progress && !options.json;
-        let style = ReportStyle { palette: output.palette(), details: false };
+        let style = ReportStyle { details: false, ..output.report_style() };
         Self {
             style: (is_watched && mode == RunMode::Apply).then_some(style),
             shown: Mutex::default(),

@@ -13,12 +13,29 @@ pub fn code_block(lines: &[String]) -> String {
     format!("{fence}diff\n{}{fence}\n", lines.iter().map(with_sign_first).collect::<String>())
 }
 
+/// Returns `content` in a section that opens on a click.
+pub fn folded(content: &str) -> String {
+    if content.is_empty() {
+        return String::new();
+    }
+    format!("\n<details><summary>Details</summary>\n{content}\n</details>\n")
+}
+
+/// Returns a code block after an empty line, or nothing without any line.
+pub fn optional_block(lines: &[String]) -> String {
+    if lines.is_empty() { String::new() } else { format!("\n{}", code_block(lines)) }
+}
+
 #[cfg(target_os = "linux")]
-pub fn of_report(report: &runtime_model::report::Report) -> String {
-    let lines = runtime_report::blocks(report, &runtime_report::ReportStyle::default()).concat();
-    let changes =
-        if lines.is_empty() { String::new() } else { format!("\n{}", code_block(&lines)) };
-    format!("### `{}`: {}\n{changes}", report.owner, runtime_report::summary(report))
+pub fn of_report(report: &runtime_model::report::Report, details: bool) -> String {
+    let style = runtime_report::ReportStyle { details, ..Default::default() };
+    format!(
+        "### `{}`: {}\n{}{}",
+        report.owner,
+        runtime_report::summary(report),
+        optional_block(&runtime_report::Review::of(report, &style).lines(&style)),
+        folded(&optional_block(&runtime_report::blocks(report, &style).concat())),
+    )
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! A command returns its result as a [`CommandResult`]. Only records of progress, such as finished
 //! resources, are written earlier. So each run writes exactly one final record.
 use std::io::{self, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anstream::{AutoStream, ColorChoice};
@@ -67,6 +68,7 @@ impl CommandResult {
 pub struct CommandOutput {
     options: OutputOptions,
     streams: Mutex<OutputStreams>,
+    is_approved: AtomicBool,
 }
 
 struct OutputStreams {
@@ -94,6 +96,7 @@ impl CommandOutput {
         Self {
             options,
             streams: Mutex::new(OutputStreams { stdout, stderr, next_sequence: 0, failed: None }),
+            is_approved: AtomicBool::new(false),
         }
     }
 
@@ -108,7 +111,16 @@ impl CommandOutput {
 
     /// Returns the style of a report on stdout, with details for `-v`.
     pub fn report_style(&self) -> ReportStyle {
-        ReportStyle { palette: self.palette(), details: self.options.verbosity > 0 }
+        ReportStyle {
+            palette: self.palette(),
+            details: self.options.verbosity > 0,
+            is_approved: self.is_approved.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Notes that the user has seen the plan of this run, so that its report need not repeat the changes.
+    pub fn note_approval(&self) {
+        self.is_approved.store(true, Ordering::Relaxed);
     }
 
     pub fn download_bar(&self) -> Arc<DownloadBar> {

@@ -143,6 +143,17 @@ pub struct ValidatedState<S = Semantics> {
     pub semantics: S,
     /// True for a resource that acts only on refresh.
     pub only_refreshed: bool,
+    /// Only for a plan, so no catalog has them.
+    #[serde(skip)]
+    pub review: ReviewFacts,
+}
+
+/// What a plan says about a desired state, besides its changes.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct ReviewFacts {
+    pub impacts: Vec<runtime_model::review::DeclaredImpact>,
+    /// Standard input of each of [`Semantics::programs`]. `None` if the program has none, or a sensitive one.
+    pub inputs: Vec<Option<String>>,
 }
 
 /// Order of two resources, derived by their type.

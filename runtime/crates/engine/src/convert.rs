@@ -21,6 +21,7 @@ use runtime_model::digest::AssetDigest;
 use runtime_model::ids::{ResourceId, TypeName};
 use runtime_model::key::Key;
 use runtime_model::rehearsal::Facility;
+use runtime_model::review::DeclaredImpact;
 use serde_json::Value as Json;
 
 use super::bindings::exports::runtime::module::{definition as wit, orders, records, test_view};
@@ -302,6 +303,10 @@ pub(super) fn validated(
         ));
     }
     let assets = asset_refs(&from.assets)?;
+    let inputs = from.queries.iter().chain(&from.runs);
+    let inputs = inputs.map(|command| plain_text(command.stdin.clone()?)).collect();
+    let review = crate::contract::ReviewFacts { impacts: impacts(&from.more)?, inputs };
+
     let queries = from.queries.into_iter().map(|command| program(false, command));
     let programs = queries.chain(from.runs.into_iter().map(|command| program(true, command)));
     Ok(ValidatedState {
@@ -321,6 +326,7 @@ pub(super) fn validated(
             may_end_login: from.may_end_login,
         },
         only_refreshed: from.only_refreshed,
+        review,
     })
 }
 
@@ -329,6 +335,14 @@ fn uses(type_name: &TypeName, more: &[(String, String)]) -> Result<Vec<Effect>, 
     check_size("the used objects", std::iter::once(json))?;
     let effects = serde_json::from_str(json).map_err(|_| "`uses` must be a list of effects")?;
     Ok(crate::footprint::normalise(type_name, Vec::new(), effects, Vec::new())?.effects)
+}
+
+fn impacts(more: &[(String, String)]) -> Result<Vec<DeclaredImpact>, String> {
+    let Some((_, json)) = more.iter().find(|(key, _)| key == "impacts") else {
+        return Ok(Vec::new());
+    };
+    check_size("the impacts", std::iter::once(json))?;
+    serde_json::from_str(json).map_err(|_| "`impacts` must be a list of impacts".to_owned())
 }
 
 fn rights(more: &[(String, String)]) -> Result<Vec<String>, String> {

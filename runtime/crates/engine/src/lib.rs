@@ -46,7 +46,7 @@ pub use attached_code::attach_code;
 pub use compiler::{CompileLimits, Compiler, SubprocessJob, compiler};
 pub use contract::{
     AssetRequest, ChildBlock, CompiledDeclaration, DerivedEdge, ParameterError, Parameters, Peer,
-    RecordedState, RequestedContent, TestedState, ValidatedState,
+    RecordedState, RequestedContent, ReviewFacts, TestedState, ValidatedState,
 };
 pub use convert::canonical_json;
 pub use definition::{

@@ -20,6 +20,7 @@ use super::key::Key;
 use super::kind::RedactedJson;
 use super::provider::module_name;
 use super::rehearsal::Facility;
+use super::review::RoleArguments;
 
 /// The only catalog version that this program writes and reads.
 pub const CATALOG_VERSION: u32 = 1;
@@ -67,6 +68,10 @@ pub struct Catalog {
     /// All resources, in an order that respects `edges`.
     #[serde(deserialize_with = "exact")]
     pub resources: Vec<Resource>,
+    /// Each resource of a built-in role, with those arguments of the role that are in its desired state or its files.
+    /// A plan shows them in place of the files.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub role_arguments: BTreeMap<ResourceId, RoleArguments>,
     /// Slots of the sensitive values in the bundle's secrets layer, sorted.
     pub secrets: Vec<SecretSlot>,
     /// Release number that the author increases, or 0 if not set.

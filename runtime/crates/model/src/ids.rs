@@ -284,6 +284,12 @@ impl ResourceId {
         })
     }
 
+    /// Returns the address of the innermost role that contains the resource.
+    pub fn role(&self) -> Option<Self> {
+        let (roles, _) = split_roles(self.name.as_str());
+        Self::of_role(&roles.join("/")).ok()
+    }
+
     /// Returns true if the resource is in this role, or in any of its instances.
     pub fn is_in(&self, role: &Self) -> bool {
         let rest = self.name.as_str().strip_prefix(role.name.as_str());

@@ -28,6 +28,7 @@ pub mod properties;
 pub mod provider;
 pub mod rehearsal;
 pub mod report;
+pub mod review;
 pub mod saved_plan;
 pub mod secret;
 pub mod selection;

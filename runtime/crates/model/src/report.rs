@@ -12,6 +12,7 @@ use super::digest::{BundleDigest, ComponentDigest};
 use super::health::HealthReport;
 use super::ids::{OwnerName, ProviderName, ResourceId, RunId};
 use super::rehearsal::Finding;
+use super::review::{CommandPurpose, Impact, ReportedCommand, ReportedObject, RoleArguments};
 use super::selection::Selection;
 
 /// The only report version that this program writes and reads.
@@ -143,6 +144,7 @@ impl Report {
             *summary.counter(resource.outcome.class()) += 1;
             summary.unresolved += usize::from(resource.outcome == Outcome::Unresolved);
             summary.left_out += usize::from(resource.outcome == Outcome::LeftOut);
+            summary.undecided += usize::from(resource.is_left_to_apply());
             summary.drifted += usize::from(resource.drift);
         }
         summary
@@ -208,8 +210,25 @@ pub struct ResourceReport {
     pub outcome: Outcome,
     /// Action on the object, done or planned.
     pub action: Action,
+    /// All that the resource may change. Empty if it is unchanged or skipped.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub objects: Vec<ReportedObject>,
     /// Attributes that differed at the check.
     pub changes: Vec<Change>,
+    /// The declared attributes, if a plan could not compare them with the object.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub declared: BTreeMap<String, Json>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub commands: Vec<ReportedCommand>,
+    /// Only a plan has impacts.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub impacts: BTreeSet<Impact>,
+    /// True if the resource has objects, and its type or provider is not built in.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_foreign: bool,
+    /// Set for a resource of a built-in role. For a planned change and a skip, it has the arguments that the resource uses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role_arguments: Option<RoleArguments>,
     /// True if the object differs although its desired state is the same as after the last
     /// converged run.
     pub drift: bool,
@@ -259,6 +278,20 @@ impl ResourceReport {
         self.outcome == Outcome::WouldChange || self.is_failed_deletion()
     }
 
+    /// Returns true if a plan cannot tell whether the resource changes, or how.
+    pub fn is_left_to_apply(&self) -> bool {
+        let has_no_action = match self.action {
+            Action::Skip => true,
+            Action::Unchanged => self.refresh.is_none(),
+            _ => false,
+        };
+        self.outcome == Outcome::WouldChange && (self.is_undecided || has_no_action)
+    }
+
+    pub fn commands_for(&self, purpose: CommandPurpose) -> impl Iterator<Item = &ReportedCommand> {
+        self.commands.iter().filter(move |command| command.purpose == purpose)
+    }
+
     pub fn is_failed_deletion(&self) -> bool {
         (self.outcome, self.action) == (Outcome::Stuck, Action::Delete)
     }
@@ -273,8 +306,17 @@ impl ResourceReport {
 
     /// Calls `edit` with every text that came from the node or from a module.
     pub fn edit_texts(&mut self, edit: &mut dyn FnMut(&mut String)) {
+        self.objects.iter_mut().for_each(|object| edit(&mut object.name));
+        self.commands.iter_mut().for_each(|command| command.edit_texts(edit));
+        let arguments = self.role_arguments.iter_mut().flat_map(BTreeMap::values_mut);
+        arguments.chain(self.declared.values_mut()).for_each(|value| edit_json(value, edit));
+        for mut impact in std::mem::take(&mut self.impacts) {
+            edit(&mut impact.subject);
+            self.impacts.insert(impact);
+        }
+
         let Self { changes, reason, incomplete_preview, health, failure, log, .. } = self;
-        for Change { attribute: _, before, after, reason, diff } in changes {
+        for Change { before, after, reason, diff, .. } in changes {
             before.iter_mut().chain(after).for_each(|value| edit_json(value, edit));
             std::iter::once(reason).chain(diff).for_each(&mut *edit);
         }
@@ -296,7 +338,13 @@ impl ResourceReport {
             provider: None,
             outcome: Outcome::NotReached,
             action: Action::Unchanged,
+            objects: Vec::new(),
             changes: Vec::new(),
+            declared: BTreeMap::new(),
+            commands: Vec::new(),
+            impacts: BTreeSet::new(),
+            is_foreign: false,
+            role_arguments: None,
             drift: false,
             is_unselected: false,
             is_left_in_place: false,
@@ -569,6 +617,9 @@ pub struct Change {
     pub reason: String,
     /// Text diff of the content, or the reason why there is none.
     pub diff: Option<String>,
+    /// The file whose content changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub path: Option<String>,
 }
 
 /// Error of a resource.
@@ -664,6 +715,9 @@ pub struct Summary {
     /// Number of skipped resources that `--only` or `--skip` excludes.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub left_out: usize,
+    /// Number of resources in `would_change` about which only the apply can decide.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub undecided: usize,
     /// Number of resources that drifted, regardless of their outcome.
     pub drifted: usize,
 }

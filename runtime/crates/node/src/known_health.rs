@@ -10,6 +10,7 @@ use runtime_model::report::{Outcome, Report, ResourceReport};
 use runtime_state::undo_logs::{read_json, write_json};
 use runtime_state::{StateView, StoreError};
 
+use crate::apply::Row;
 use crate::apply::health::check_all;
 use crate::context::RunContext;
 use crate::ending::Ending;
@@ -91,6 +92,17 @@ pub(crate) fn stored(
         }
     }
     Ok(stored)
+}
+
+/// Tells each row which commands its health checks have had in the last apply.
+pub(crate) fn add_to_rows(request: &NodeRequest, catalog: &Catalog, rows: &mut [Row]) {
+    let mut all: ChecksByOwner = read_json(&request.state_dir.join(FILE_NAME)).unwrap_or_default();
+    let mut stored: BTreeMap<_, _> = all.remove(&catalog.owner).into_iter().flatten().collect();
+
+    for (resource, row) in catalog.resources.iter().zip(rows) {
+        let checks = stored.remove(&resource.id).unwrap_or_default();
+        row.known_checks = checks.into_iter().map(|check| check.command).collect();
+    }
 }
 
 /// Runs the checks of `catalog` that the last run already had, and returns those that fail.

@@ -28,6 +28,7 @@ mod recovery;
 mod removals;
 mod request;
 mod resolve;
+mod review;
 mod revocations;
 mod rollbacks;
 mod run;

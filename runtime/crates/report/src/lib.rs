@@ -10,14 +10,19 @@ pub use amounts::{duration, size};
 pub use cause::{FailureCause, cause, describe_failure, failure_text, outcome_sentence};
 pub use json::{conclusion, resource_record};
 pub use palette::Palette;
+pub use review::{Review, Topic};
 pub use text::{ReportStyle, blocks, body, counts, note_lines, render, result_lines, summary};
 pub use values::value;
 
 mod amounts;
 mod cause;
+mod changes;
+mod commands;
 mod json;
 mod palette;
 mod resource;
+mod review;
+mod roles;
 mod text;
 mod values;
 

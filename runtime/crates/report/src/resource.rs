@@ -3,23 +3,23 @@
 use std::time::Duration;
 
 use anstyle::Style;
+use host_access::PATH;
 use host_access::terminal::{block, line, paragraph};
-use runtime_model::asset::AssetRef;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::health::{HealthReport, HealthStatus};
 use runtime_model::report::{
-    Action, Change, EffectClass, Failure, Outcome, OutcomeClass, Refresh, RefreshEnding,
+    Action, EffectClass, Failure, LogEntry, Outcome, OutcomeClass, Refresh, RefreshEnding,
     ResourceReport, RunMode,
 };
-use serde_json::Value as Json;
+use runtime_model::review::ReportedObject;
 
 use super::amounts::{duration, size};
 use super::palette::{Palette, paint};
 use super::text::ReportStyle;
-use super::values::{short_digest, value};
+use super::{changes, commands, roles};
 
-/// Maximum number of diff lines without `-v`.
-const MAX_DIFF_LINES: usize = 20;
+/// Maximum number of objects in the title of a built-in type.
+const MAX_OBJECTS_IN_TITLE: usize = 6;
 
 /// Maximum number of resources that are named as triggers of a refresh without `-v`.
 const MAX_TRIGGERS: usize = 5;
@@ -33,11 +33,28 @@ pub(super) fn render(
 ) -> Vec<String> {
     let palette = &view.palette;
     let mut lines = vec![title(resource, palette)];
-    lines.extend(change_lines(resource, view));
+
+    let is_approved = view.is_approved && resource.outcome == Outcome::Changed;
+    if !view.details && (is_approved || roles::is_folded(resource)) {
+        if resource.health.as_ref().is_some_and(|health| health.status != HealthStatus::Ok) {
+            lines.extend(health_line(resource, view));
+        }
+        lines.extend(log_lines(resource, view));
+        return lines;
+    }
+
+    lines.extend(changes::lines(resource, view));
+    lines.extend(commands::lines(resource, view));
+    for change in &resource.changes {
+        if changes::restates_command(change, resource) && resource.source.is_some() {
+            lines.push(labelled(palette.strong, "because:", &change.reason));
+        }
+    }
     if let Some(reason) = &resource.incomplete_preview
         && (mode == RunMode::Noop || view.details)
     {
-        let label = if resource.is_undecided { "the apply decides:" } else { "may change more:" };
+        let label =
+            if resource.is_left_to_apply() { "the apply decides:" } else { "may change more:" };
         lines.push(labelled(palette.strong, label, reason));
     }
     lines
@@ -55,21 +72,63 @@ pub(super) fn render(
             .iter()
             .map(|refresh| labelled(palette.strong, "refresh:", &describe_refresh(refresh, view))),
     );
-    lines.extend(
-        resource
-            .health
-            .iter()
-            .map(|health| labelled(palette.strong, "health:", &describe_health(health))),
-    );
+    lines.extend(health_line(resource, view));
     lines.extend(resource.failure.iter().flat_map(|failure| failure_lines(failure, mode, view)));
     if view.details {
+        let auxiliary = resource.objects.iter().filter(|object| object.is_auxiliary);
+        let names: Vec<_> = auxiliary.map(|object| object_name(object, resource)).collect();
+        if !names.is_empty() {
+            lines.push(labelled(palette.dim, "may also use:", &names.join(", ")));
+        }
         lines.push(labelled(palette.dim, "module:", &describe_module(resource, module)));
         lines.extend(resource_usage(resource).map(|words| labelled(palette.dim, "used:", &words)));
     }
-    for message in resource.log.iter().flat_map(|entry| block(&entry.to_string())) {
-        lines.push(labelled(palette.dim, "log:", &message));
-    }
+    lines.extend(log_lines(resource, view));
     lines
+}
+
+/// A plan shows the command of a check instead.
+fn health_line(resource: &ResourceReport, view: &ReportStyle) -> Option<String> {
+    let health =
+        resource.health.as_ref().filter(|health| health.status != HealthStatus::Pending)?;
+    Some(labelled(view.palette.strong, "health:", &describe_health(health)))
+}
+
+/// The plan of a built-in role has only its warnings, since the reader cannot act on its other messages.
+pub(super) fn log_lines(resource: &ResourceReport, view: &ReportStyle) -> Vec<String> {
+    let has_only_warnings =
+        !view.details && resource.outcome == Outcome::WouldChange && roles::is_folded(resource);
+    let is_shown = |entry: &&LogEntry| !has_only_warnings || matches!(entry, LogEntry::Warning(_));
+
+    let messages = resource.log.iter().filter(is_shown).flat_map(|entry| block(&entry.to_string()));
+    messages.map(|message| labelled(view.palette.dim, "log:", &message)).collect()
+}
+
+/// Returns the name of an object, after its kind unless the reader knows that.
+fn object_name(object: &ReportedObject, resource: &ResourceReport) -> String {
+    match (object.kind.as_str(), object.name.as_str()) {
+        ("process", "*") => "any program".to_owned(),
+        ("process", name) => format!("the program {}", line(name)),
+        (kind, name) if [PATH, "unit", resource.id.type_name.as_str()].contains(&kind) => {
+            line(name)
+        }
+        (kind, name) => line(&format!("{kind} {name}")),
+    }
+}
+
+/// Returns the main objects of a resource. A foreign module must not be able to push one out of the list.
+pub(super) fn object_names(resource: &ResourceReport) -> String {
+    let main = resource.objects.iter().filter(|object| !object.is_auxiliary);
+    let mut names: Vec<_> = main.map(|object| object_name(object, resource)).collect();
+    let mut seen = std::collections::BTreeSet::new();
+    names.retain(|name| seen.insert(name.clone()));
+
+    if !resource.is_foreign && names.len() > MAX_OBJECTS_IN_TITLE {
+        let more = names.len() - MAX_OBJECTS_IN_TITLE;
+        names.truncate(MAX_OBJECTS_IN_TITLE);
+        return format!("{} and {more} more", names.join(", "));
+    }
+    names.join(", ")
 }
 
 /// Returns the time and memory that the attempt used, with its limits. `None` if there was no
@@ -101,16 +160,19 @@ fn title(resource: &ResourceReport, palette: &Palette) -> String {
     let (symbol, style) = symbol(resource, palette);
     let id = paint(palette.strong, &line(&resource.id.to_string()));
     let mut title = format!("{} {id} {}", paint(style, &format!("{symbol:>3}")), words(resource));
-    if let Some(provider) = &resource.provider
-        && resource.outcome == Outcome::WouldChange
-    {
-        title += &paint(palette.dim, &format!(" by {provider}"));
+
+    let objects = object_names(resource);
+    let is_change = matches!(resource.outcome, Outcome::Changed | Outcome::WouldChange);
+    match &resource.reason {
+        Some(reason) if is_change && !objects.is_empty() => {
+            title += &format!(": {objects} ({})", line(reason));
+        }
+        Some(reason) => title += &format!(": {}", line(reason)),
+        None if !objects.is_empty() => title += &format!(": {objects}"),
+        None => {}
     }
     if resource.drift {
         title += &paint(palette.warning, " (drift: changed since the last run)");
-    }
-    if let Some(reason) = &resource.reason {
-        title += &format!(": {}", line(reason));
     }
     title
 }
@@ -140,7 +202,7 @@ fn describe_refresh(refresh: &Refresh, view: &ReportStyle) -> String {
     format!("{ending}, triggered by {changed}")
 }
 
-fn symbol(resource: &ResourceReport, palette: &Palette) -> (&'static str, Style) {
+pub(super) fn symbol(resource: &ResourceReport, palette: &Palette) -> (&'static str, Style) {
     match resource.outcome.class() {
         OutcomeClass::Changed | OutcomeClass::WouldChange => match resource.action {
             Action::Create => ("+", palette.create),
@@ -160,13 +222,12 @@ fn symbol(resource: &ResourceReport, palette: &Palette) -> (&'static str, Style)
 /// Verb for a change: infinitive and past participle.
 pub(super) type ChangeVerb = (&'static str, &'static str);
 
-pub(super) const VERBS: [ChangeVerb; 6] = [
+pub(super) const VERBS: [ChangeVerb; 5] = [
     ("create", "created"),
     ("update", "updated"),
     ("replace", "replaced"),
     ("delete", "deleted"),
     ("refresh", "refreshed"),
-    ("change", "changed"),
 ];
 
 pub(super) fn verb(resource: &ResourceReport) -> ChangeVerb {
@@ -176,7 +237,7 @@ pub(super) fn verb(resource: &ResourceReport) -> ChangeVerb {
         Action::Replace => VERBS[2],
         Action::Delete => VERBS[3],
         Action::Unchanged | Action::Skip if resource.refresh.is_some() => VERBS[4],
-        Action::Unchanged | Action::Skip => VERBS[5],
+        Action::Unchanged | Action::Skip => VERBS[1],
     }
 }
 
@@ -184,7 +245,12 @@ pub(super) fn verb(resource: &ResourceReport) -> ChangeVerb {
 pub(super) fn words(resource: &ResourceReport) -> String {
     let fixed = match resource.outcome.class() {
         OutcomeClass::Changed => return verb(resource).1.to_owned(),
-        OutcomeClass::WouldChange if resource.is_undecided => {
+        OutcomeClass::WouldChange
+            if resource.action == Action::Skip && resource.refresh.is_none() =>
+        {
+            "may be created or updated"
+        }
+        OutcomeClass::WouldChange if resource.is_left_to_apply() => {
             return format!("may be {}", verb(resource).1);
         }
         OutcomeClass::WouldChange => return format!("will be {}", verb(resource).1),
@@ -203,109 +269,7 @@ fn describe_health(health: &HealthReport) -> String {
     let tries =
         if health.tries > 1 { format!(" after {} tries", health.tries) } else { String::new() };
     let message = health.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
-    match health.status {
-        HealthStatus::Pending => "checked after the change".to_owned(),
-        status => format!("{}{tries}{message}", status.as_str()),
-    }
-}
-
-/// Maximum width to which names are padded, in characters.
-const MAX_NAME_COLUMN_CHARS: usize = 80;
-
-/// Returns the changed attributes with aligned values, followed by the diffs.
-fn change_lines(resource: &ResourceReport, view: &ReportStyle) -> Vec<String> {
-    let (diffs, values): (Vec<&Change>, Vec<&Change>) = resource
-        .changes
-        .iter()
-        .filter(|change| view.details || !is_implied(change, resource))
-        .partition(|change| change.diff.is_some());
-    let width = values
-        .iter()
-        .map(|change| line(&change.attribute).chars().count())
-        .max()
-        .unwrap_or(0)
-        .min(MAX_NAME_COLUMN_CHARS);
-    // A new object needs no reason for its values.
-    let values = values.into_iter().map(|change| {
-        // Neither do two values that stand side by side.
-        let is_obvious = change.reason.ends_with(" differs")
-            && change.before.is_some()
-            && change.after.is_some();
-        let is_explained = resource.action != Action::Create && !is_obvious;
-        let attribute = line(&change.attribute);
-        format!(
-            "      {attribute:width$} = {}{}",
-            describe_change(change, resource.action),
-            reason(change, is_explained, view)
-        )
-    });
-    values.chain(diffs.iter().flat_map(|change| diff_lines(change, view))).collect()
-}
-
-/// Returns true if the change says nothing that the action does not: `ensure` is `present` after a
-/// creation and `absent` after a deletion, and a new file has content.
-fn is_implied(change: &Change, resource: &ResourceReport) -> bool {
-    let action = resource.action;
-    let after = change.after.as_ref().and_then(Json::as_str).unwrap_or_default();
-    match action {
-        Action::Create if change.diff.is_none() && after.parse::<AssetRef>().is_ok() => true,
-        Action::Create => {
-            let is_default = after == "present" || after == resource.id.type_name.as_str();
-            (change.attribute == "ensure" && is_default)
-                || (change.after.is_none() && change.diff.is_none())
-        }
-        Action::Delete => change.attribute == "ensure" && after == "absent",
-        _ => false,
-    }
-}
-
-fn describe_change(change: &Change, action: Action) -> String {
-    let format_side = |side: &Option<Json>| {
-        side.as_ref().map_or_else(|| "(none)".to_owned(), |json| value(&short_digest(json)))
-    };
-    match (&change.before, &change.after) {
-        (None, None) => "(changed)".to_owned(),
-        (None, _) => format_side(&change.after),
-        _ if action == Action::Create => format_side(&change.after),
-        _ => format!("{} -> {}", format_side(&change.before), format_side(&change.after)),
-    }
-}
-
-fn reason(change: &Change, is_needed: bool, view: &ReportStyle) -> String {
-    if !(view.details || is_needed) || change.reason.is_empty() {
-        return String::new();
-    }
-    paint(view.palette.dim, &format!(" ({})", line(&change.reason)))
-}
-
-fn diff_lines(change: &Change, view: &ReportStyle) -> Vec<String> {
-    let mut lines =
-        vec![format!("      {}:{}", line(&change.attribute), reason(change, false, view))];
-    let mut diff = block(change.diff.as_deref().unwrap_or_default());
-    // The position says nothing for a new file.
-    diff.retain(|text| !text.starts_with("@@ -0,0 "));
-    let limit = if view.details { usize::MAX } else { MAX_DIFF_LINES };
-    // A single extra line is shown, because the line that counts it would need the same space.
-    let line_count = if diff.len() <= limit.saturating_add(1) { diff.len() } else { limit };
-    lines.extend(
-        diff[..line_count]
-            .iter()
-            .map(|text| format!("        {}", paint(diff_style(text, &view.palette), text))),
-    );
-    if line_count < diff.len() {
-        let more = format!("        ({} more lines, shown with -v)", diff.len() - line_count);
-        lines.push(paint(view.palette.dim, &more));
-    }
-    lines
-}
-
-fn diff_style(text: &str, palette: &Palette) -> Style {
-    match text.as_bytes().first() {
-        Some(b'+') => palette.create,
-        Some(b'-') => palette.delete,
-        Some(b'@') => palette.hint,
-        _ => Style::new(),
-    }
+    format!("{}{tries}{message}", health.status.as_str())
 }
 
 fn failure_lines(failure: &Failure, mode: RunMode, view: &ReportStyle) -> Vec<String> {

@@ -39,28 +39,10 @@ pub fn applied(resources: Vec<ResourceReport>) -> Report {
 
 pub fn resource(id: &str, outcome: Outcome, action: Action) -> ResourceReport {
     ResourceReport {
-        is_unselected: false,
-        is_left_in_place: false,
-        irreversible: None,
-        id: id.parse().unwrap(),
-        source: None,
-        provider: None,
         outcome,
         action,
-        changes: Vec::new(),
-        drift: false,
-        reason: None,
-        incomplete_preview: None,
-        is_undecided: false,
-        may_replace: Default::default(),
-        pending: Default::default(),
-        prerequisites: Vec::new(),
-        refresh: None,
-        health: None,
-        failure: None,
-        log: Vec::new(),
         duration_us: 1500,
-        limits: None,
+        ..ResourceReport::untouched(id.parse().unwrap())
     }
 }
 
@@ -75,6 +57,7 @@ pub fn created_with_diff() -> ResourceReport {
         after,
         reason: reason.to_owned(),
         diff: diff.map(str::to_owned),
+        path: None,
     };
     ResourceReport {
         changes: vec![
@@ -99,6 +82,7 @@ pub fn mode_update() -> ResourceReport {
         after: Some(json!("0644")),
         reason: "the mode differs".to_owned(),
         diff: None,
+        path: None,
     };
     ResourceReport {
         changes: vec![change],

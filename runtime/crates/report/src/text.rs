@@ -1,15 +1,18 @@
 //! Formats a whole report as text: heading, notes, resources and summary.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::terminal::{line, paragraph};
+use runtime_model::ids::ResourceId;
 use runtime_model::rehearsal::FindingKind;
 use runtime_model::report::{
     Note, NoteKind, Outcome, OutcomeClass, Report, ResourceReport, RunMode, Severity, Summary,
 };
 
 use super::palette::{Palette, paint};
-use super::resource;
+use super::review::Review;
+use super::{commands, resource, roles};
 
 /// Display options of a report.
 #[derive(Debug, Clone, Copy, Default)]
@@ -17,6 +20,8 @@ pub struct ReportStyle {
     pub palette: Palette,
     /// Adds unchanged resources, reasons, modules, whole diffs and the time and memory used (`-v`).
     pub details: bool,
+    /// Leaves out the changes of an apply whose plan the user has just approved.
+    pub is_approved: bool,
 }
 
 /// Returns the report as text. The last line is the summary.
@@ -28,9 +33,11 @@ pub fn render(report: &Report, view: &ReportStyle) -> String {
 pub fn body(report: &Report, view: &ReportStyle) -> String {
     let mut lines: Vec<_> =
         visible_notes(report, view).flat_map(|note| note_lines(note, &view.palette)).collect();
+    let blocks =
+        resource_blocks(report, view, true).into_iter().chain(finding_blocks(report, view));
+
     let mut was_long = true;
-    for block in resource_blocks(report, view, true).into_iter().chain(finding_blocks(report, view))
-    {
+    for block in blocks {
         let is_long = block.len() > 1;
         if is_long || was_long {
             lines.push(String::new());
@@ -38,7 +45,11 @@ pub fn body(report: &Report, view: &ReportStyle) -> String {
         was_long = is_long;
         lines.extend(block);
     }
-    lines.push(String::new());
+
+    if !lines.is_empty() {
+        lines.push(String::new());
+    }
+    lines.extend(Review::of(report, view).lines(view));
     lines.push(paint(view.palette.strong, &summary(report)));
     lines.join("\n") + "\n"
 }
@@ -93,36 +104,98 @@ fn finding_blocks(report: &Report, view: &ReportStyle) -> Vec<Vec<String>> {
     headings.into_iter().enumerate().filter_map(block).collect()
 }
 
-fn resource_blocks(report: &Report, view: &ReportStyle, with_gated: bool) -> Vec<Vec<String>> {
-    let is_visible = |resource: &&ResourceReport| match resource.outcome {
-        _ if view.details => true,
-        Outcome::Unchanged => resource.drift || resource.warnings().next().is_some(),
+/// Returns true if the default output has an entry for the resource.
+fn is_news(resource: &ResourceReport, with_gated: bool) -> bool {
+    let has_warning = resource.warnings().next().is_some();
+    let is_of_builtin_role = resource.role_arguments.is_some();
+    match resource.outcome {
+        Outcome::Unchanged => {
+            let has_new_command =
+                resource.commands.iter().any(|command| commands::is_news(command, resource));
+            resource.drift || has_warning || (has_new_command && !is_of_builtin_role)
+        }
+        // A built-in role declares what only some servers need. But the user must hear of an argument without effect.
+        Outcome::Skipped if let Some(arguments) = &resource.role_arguments => {
+            has_warning || !(resource.is_unselected || arguments.is_empty())
+        }
         Outcome::Skipped => with_gated || !resource.is_unselected,
         Outcome::LeftOut => !resource.is_unselected || resource.refresh.is_some(),
         _ => true,
-    };
-    // Resources that are left alone for one reason share a line.
-    let shared_reason = |resource: &ResourceReport| match resource.outcome {
-        _ if view.details || resource.refresh.is_some() => None,
-        Outcome::Skipped | Outcome::LeftOut => resource.reason.clone(),
-        _ => None,
-    };
-    let visible = report.resources.iter().filter(is_visible);
-    let mut counts = BTreeMap::<_, usize>::new();
-    visible
-        .clone()
-        .filter_map(shared_reason)
-        .for_each(|reason| *counts.entry(reason).or_default() += 1);
-    let block = |resource: &ResourceReport| {
-        let count = shared_reason(resource).map_or(Some(1), |reason| counts.remove(&reason))?;
-        let digest = report.modules.get(resource.id.type_name.as_str());
-        let mut lines = resource::render(resource, digest, report.mode, view);
-        if count > 1 {
-            lines[0] += &format!(" (and {} more, shown with -v)", count - 1);
+    }
+}
+
+/// Returns the visible resources of each role together, in the order in which the roles first occur.
+fn groups<'r>(
+    report: &'r Report,
+    view: &ReportStyle,
+    with_gated: bool,
+) -> Vec<(Option<ResourceId>, Vec<&'r ResourceReport>)> {
+    let mut positions = BTreeMap::new();
+    let mut groups = Vec::new();
+    for resource in report.resources.iter().filter(|each| view.details || is_news(each, with_gated))
+    {
+        let role = resource.id.role();
+        let position = *positions.entry(role.clone()).or_insert(groups.len());
+        if position == groups.len() {
+            groups.push((role, Vec::new()));
         }
-        Some(lines)
-    };
-    visible.filter_map(block).collect()
+        groups[position].1.push(resource);
+    }
+    groups
+}
+
+/// Returns the reason for which a resource is left alone, if other resources may share its line.
+fn shared_skip<'r>(resource: &'r ResourceReport, view: &ReportStyle) -> Option<&'r String> {
+    let is_skipped = matches!(resource.outcome, Outcome::Skipped | Outcome::LeftOut);
+    let has_more =
+        view.details || resource.refresh.is_some() || resource.warnings().next().is_some();
+    if is_skipped && !has_more { resource.reason.as_ref() } else { None }
+}
+
+fn resource_blocks(report: &Report, view: &ReportStyle, with_gated: bool) -> Vec<Vec<String>> {
+    let groups = groups(report, view, with_gated);
+    let mut skip_counts = BTreeMap::<_, usize>::new();
+    for reason in
+        groups.iter().flat_map(|(_, group)| group).filter_map(|each| shared_skip(each, view))
+    {
+        *skip_counts.entry(reason).or_default() += 1;
+    }
+
+    let mut blocks = Vec::new();
+    let mut shared_doubts = BTreeSet::new();
+    for (role, mut resources) in groups {
+        if let Some(role) = role
+            && report.mode == RunMode::Noop
+            && !view.details
+        {
+            let folded: Vec<_> = resources.extract_if(.., |each| roles::is_folded(each)).collect();
+            blocks.extend((!folded.is_empty()).then(|| roles::block(&role, &folded, view)));
+        }
+
+        for resource in resources {
+            let count =
+                shared_skip(resource, view).map_or(Some(1), |reason| skip_counts.remove(reason));
+            let Some(count) = count else { continue };
+
+            // Each package would repeat that the index is fetched first.
+            let mut resource = Cow::Borrowed(resource);
+            if !view.details
+                && !resource.prerequisites.is_empty()
+                && !resource.is_left_to_apply()
+                && !shared_doubts.insert(resource.incomplete_preview.clone())
+            {
+                resource.to_mut().incomplete_preview = None;
+            }
+
+            let digest = report.modules.get(resource.id.type_name.as_str());
+            let mut lines = resource::render(&resource, digest, report.mode, view);
+            if count > 1 {
+                lines[0] += &format!(" (and {} more, shown with -v)", count - 1);
+            }
+            blocks.push(lines);
+        }
+    }
+    blocks
 }
 
 fn heading(report: &Report, view: &ReportStyle) -> String {
@@ -171,6 +244,7 @@ pub fn summary(report: &Report) -> String {
         .filter_map(|verb| {
             let is_counted = |each: &&ResourceReport| {
                 matches!(each.outcome, Outcome::Changed | Outcome::WouldChange)
+                    && !each.is_left_to_apply()
                     && resource::verb(each) == verb
             };
             let count = report.resources.iter().filter(is_counted).count();
@@ -207,10 +281,11 @@ pub fn summary(report: &Report) -> String {
 pub fn counts(changes: Vec<String>, counts: &Summary) -> String {
     let mut parts = changes;
     // A resource may have changed something before it failed.
-    if parts.is_empty() && counts.failed + counts.unknown == 0 {
+    if parts.is_empty() && counts.failed + counts.unknown + counts.undecided == 0 {
         parts.push("no changes".to_owned());
     }
     let others = [
+        (counts.undecided, "left to the apply"),
         (counts.failed, "failed"),
         (counts.blocked, "blocked"),
         (counts.unknown, "unknown"),

@@ -9,7 +9,11 @@ const MAX_VALUE_CHARS: usize = 200;
 
 /// Returns `value` as JSON on one line, shortened. A sensitive value becomes `(sensitive)`.
 pub fn value(value: &Json) -> String {
-    shortened(&line(&without_secrets(value).to_string()), MAX_VALUE_CHARS)
+    shortened(&whole_value(value), MAX_VALUE_CHARS)
+}
+
+pub(super) fn whole_value(value: &Json) -> String {
+    line(&without_secrets(value).to_string())
 }
 
 /// Shortens a SHA-256 digest to 12 digits. Returns other values unchanged.

@@ -214,7 +214,9 @@ pub fn run(
         }
         RunPurpose::Health | RunPurpose::Rehearse(_) => {}
         RunPurpose::Apply(apply) => {
-            if !apply.yes && approved.is_none() && question::can_ask(environment, output) {
+            if approved.is_some() {
+                output.note_approval();
+            } else if !apply.yes && question::can_ask(environment, output) {
                 run.ask(&planned)?;
             }
             if let [_] = hosts {
@@ -513,10 +515,12 @@ impl<'a> EstateRun<'a> {
         }
         let plan = overview::render(
             &results,
-            &ReportStyle { palette: self.output.palette(), details: false },
+            &ReportStyle { details: false, ..self.output.report_style() },
         );
         let question = format!("This deletes or replaces something on {hosts}. Apply it?");
-        self.settings.estate.interrupts.with_default_effect(|| question::ask(&plan, &question))
+        self.settings.estate.interrupts.with_default_effect(|| question::ask(&plan, &question))?;
+        self.output.note_approval();
+        Ok(())
     }
 
     fn turn(&self, index: usize, run: &HostRun<'_>) -> Turn {

@@ -9,7 +9,7 @@ use runtime_command::exit::Exit;
 use runtime_command::output::{CommandOutput, CommandResult};
 use runtime_command::{count, markdown};
 use runtime_model::report::{Note, Outcome, Report, RunMode};
-use runtime_report::{Palette, ReportStyle};
+use runtime_report::{ReportStyle, Review, Topic};
 use serde_json::{Value as Json, json};
 
 /// The end of a host, as the totals count it.
@@ -239,6 +239,34 @@ fn rows(results: &[HostResult]) -> Vec<String> {
     groups.iter().map(row).collect()
 }
 
+/// Returns one summary for all plans. An item that only some hosts have names these hosts.
+fn review_lines(results: &[HostResult], style: &ReportStyle) -> Vec<String> {
+    let mut items = Vec::new();
+    for result in results {
+        let Some(plan) = result.report.as_ref().filter(|report| report.mode == RunMode::Noop)
+        else {
+            continue;
+        };
+        let mut own = Review::of(plan, style);
+        for step in &result.steps {
+            own.add(Topic::Runs, step.lines().next().unwrap_or_default());
+        }
+        items.extend(own.items().iter().map(|item| (item.clone(), (item.clone(), &*result.host))));
+    }
+
+    let mut review = Review::default();
+    for group in group_by(items) {
+        let ((topic, text), _) = &group[0];
+        if group.len() == results.len() {
+            review.add(*topic, text);
+        } else {
+            let hosts = host_list(group.iter().map(|(_, host)| *host));
+            review.add(*topic, &format!("{text} (on {hosts})"));
+        }
+    }
+    review.lines(style)
+}
+
 fn totals(results: &[HostResult]) -> String {
     let words = [
         (HostOutcome::Failed, "failed"),
@@ -273,19 +301,22 @@ pub(crate) fn render(results: &[HostResult], style: &ReportStyle) -> String {
         lines.push(format!("{strong}{heading}:{strong:#}"));
         lines.extend(blocks.into_iter().chain([String::new()]));
     }
+    lines.extend(review_lines(results, style));
     lines.extend(rows(results));
     lines.extend((results.len() > 1).then(|| format!("{strong}{}{strong:#}", totals(results))));
     lines.into_iter().map(|line| line + "\n").collect()
 }
 
 fn render_markdown(results: &[HostResult], details: bool) -> String {
-    let style = ReportStyle { palette: Palette::plain(), details };
-    let mut text =
-        format!("### Plan for {}\n\n{}", totals(results), markdown::code_block(&rows(results)));
+    let style = ReportStyle { details, ..ReportStyle::default() };
+    let mut changes = String::new();
     for (heading, lines) in sections(results, &style) {
-        text += &format!("\n#### {heading}\n\n{}", markdown::code_block(&lines));
+        changes += &format!("\n#### {heading}\n\n{}", markdown::code_block(&lines));
     }
-    text
+
+    let summary = [review_lines(results, &style), rows(results)].concat();
+    let summary = markdown::code_block(&summary);
+    format!("### Plan for {}\n\n{summary}{}", totals(results), markdown::folded(&changes))
 }
 
 /// Writes the record of each host, and returns the answer of the command.
@@ -351,6 +382,7 @@ mod tests {
                 format!("@@ -{number},2 +{number},2 @@\n id {number}\n-old {host}\n+new {host}\n");
             let mut edited = samples::mode_update();
             edited.changes = vec![Change {
+                path: None,
                 attribute: "content".into(),
                 diff: Some(diff),
                 ..edited.changes[0].clone()

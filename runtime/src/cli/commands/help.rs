@@ -24,7 +24,7 @@ macro_rules! pages {
 
 const GUIDES: &[(&str, &str)] = pages!(
     "docs/start": "install" "tutorial" "guide" "from-ansible" "glossary";
-    "docs/jobs": "web-application" "rebuild" "people" "updates" "rolling-deploy" "secrets" "ci" "images" "guards" "bad-change"
+    "docs/jobs": "web-application" "rebuild" "people" "updates" "rolling-deploy" "secrets" "plans" "ci" "images" "guards" "bad-change"
         "rehearsal" "troubleshooting" "agent" "fleet" "editors";
     "docs/reference": "undo";
     "docs": "upgrades";

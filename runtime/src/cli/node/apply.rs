@@ -54,6 +54,7 @@ pub(super) fn run(
     request.approved = args.plan.as_deref().map(runtime_node::read_plan).transpose()?;
     if let Some(plan) = &request.approved {
         request.walk.selection = plan.report.selection.clone();
+        output.note_approval();
     }
     let settings = &environment.settings;
     if mode == RunMode::Apply {
@@ -95,11 +96,12 @@ pub(super) fn run(
             request.rollback.confirm = ConfirmMode::Within(ConfirmMode::AUTO_TIME);
         }
         if asks && let Some(plan) = plan.ok().filter(question::destroys) {
-            let view = ReportStyle { palette: output.palette(), details: false };
+            let view = ReportStyle { details: false, ..output.report_style() };
             question::ask(
                 &runtime_report::render(&plan, &view),
                 "This deletes or replaces something. Apply it?",
             )?;
+            output.note_approval();
         }
     }
     report(&args.run, &request, "apply", false, environment, output)
@@ -261,7 +263,7 @@ pub(super) fn report(
     let interrupted = signals.as_ref().and_then(Interruptions::exit);
     let exit = interrupted.unwrap_or_else(|| Exit::of_report(&report, args.detailed_exitcode));
     let text = if as_markdown {
-        markdown::of_report(&report)
+        markdown::of_report(&report, view.details)
     } else {
         live.without_shown(runtime_report::render(&report, &view))
     };

@@ -34,7 +34,7 @@ pub(super) fn run(
         record_resources(&plan.report);
         return Ok(CommandResult::data(
             if args.markdown {
-                markdown::of_report(&plan.report)
+                markdown::of_report(&plan.report, report_style.details)
             } else {
                 runtime_report::render(&plan.report, &report_style)
             },

@@ -33,14 +33,13 @@ pub(super) fn run(
             json!({ "runs": runs }),
         ));
     }
-    let report_style = output.report_style();
     let answer = |report: &Report| {
         request.revealed.iter().for_each(|revealed| output.remark(&revealed.take()));
         report.resources.iter().for_each(|resource| output.record_resource(resource));
         CommandResult {
             exit: Exit::of_report(report, false),
             ..CommandResult::data(
-                runtime_report::render(report, &report_style),
+                runtime_report::render(report, &output.report_style()),
                 runtime_report::conclusion(report),
             )
         }
@@ -65,7 +64,9 @@ pub(super) fn run(
     if !args.noop && !args.yes && question::can_ask(environment, output) {
         let (run, plan) =
             runtime_node::undo_run(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &undo)?;
-        question::ask(&runtime_report::render(&plan, &report_style), "Roll this run back?")?;
+        let plan = runtime_report::render(&plan, &output.report_style());
+        question::ask(&plan, "Roll this run back?")?;
+        output.note_approval();
         undo.run = Some(run.to_string());
     }
     // A closed terminal must not leave the undo halfway.

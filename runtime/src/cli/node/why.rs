@@ -25,7 +25,7 @@ pub(super) fn run(
             data,
         ));
     }
-    let report_style = ReportStyle { palette: output.palette(), details: false };
+    let report_style = ReportStyle { details: false, ..output.report_style() };
     let parts: Vec<String> = found.iter().map(|managed| text(managed, &report_style)).collect();
     Ok(CommandResult::data(parts.join("\n"), data))
 }

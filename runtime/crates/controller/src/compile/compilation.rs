@@ -147,6 +147,8 @@ impl<'c> Compilation<'c> {
         let (desired, validated) =
             assign(definition, unassigned, names).map_err(|error| self.failed(error))?;
         *draft.semantics.assets() = sorted_assets(names);
+        // A draft does not keep these facts.
+        draft.review.clone_from(&validated.review);
         if validated == draft && self.compiler.has_same_slots(&self.declaration.id, &desired) {
             return Ok((desired, validated.semantics));
         }

@@ -92,6 +92,7 @@ impl Compiler {
                                 footprint: footprint.clone(),
                                 semantics: semantics.clone(),
                                 only_refreshed: *only_refreshed,
+                                review: Default::default(),
                             };
                             let compilation = Compilation::new(self, declaration, None);
                             let instance = OneInstance::new(module);
@@ -163,6 +164,7 @@ impl Compiler {
                         footprint: added.clone(),
                         semantics: semantics.clone(),
                         only_refreshed: false,
+                        review: Default::default(),
                     };
                     (*options, *semantics) =
                         compilation.finish(&definition, &unassigned, &names, validated).ok()?;

@@ -26,6 +26,7 @@ mod origins;
 mod overlaps;
 mod providers;
 mod resource;
+mod role_arguments;
 mod secrets;
 
 use std::collections::{BTreeMap, HashMap};
@@ -266,7 +267,7 @@ impl Compiler {
     }
 
     fn catalog(
-        &self,
+        self: &Arc<Self>,
         resources: Vec<catalog::Resource>,
         edges: Vec<catalog::Edge>,
         assets: &BTreeMap<AssetDigest, CompiledAsset>,
@@ -279,7 +280,10 @@ impl Compiler {
                 schema_version: module.description().schema_version,
             }
         };
+        let roles = self.evaluation.builtin_role_arguments(&exports::ExportScope(Arc::clone(self)));
+
         Catalog {
+            role_arguments: role_arguments::by_resource(&roles, &resources, assets),
             catalog_version: CATALOG_VERSION,
             has_rollout: !manifest.rollouts.is_empty(),
             is_nameless: manifest.is_nameless,

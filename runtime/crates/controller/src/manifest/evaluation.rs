@@ -10,6 +10,7 @@
 
 mod evaluation_stack;
 mod instances;
+mod role_arguments;
 mod roles;
 mod scope;
 mod steps;
@@ -34,6 +35,7 @@ use serde_json::Value as Json;
 use self::evaluation_stack::EvaluationFrame;
 pub use self::evaluation_stack::EvaluationStack;
 use self::instances::InstanceGroup;
+pub use self::role_arguments::RoleArgument;
 use self::scope::ExpressionScope;
 use super::{
     Declaration, DeclarationPart, Files, Manifest, OtherHosts, Repetition, VariableInputs,
@@ -123,6 +125,8 @@ struct EvaluationState {
     carried: BTreeMap<String, Value>,
     /// All `role` blocks, also those inside roles.
     roles: Vec<Declaration>,
+    /// Each instance of a built-in role, with the variables that the manifest sets.
+    builtin_roles: BTreeMap<ResourceId, Vec<String>>,
     /// Blocks `role` that add no resources.
     empty_roles: Vec<Declaration>,
     /// Roles whose `control` is false, or whose `on` names other hosts.

@@ -31,7 +31,9 @@ use std::sync::Arc;
 
 pub use ansible::hosts_of_inventory;
 pub use builtin_roles::BuiltinRole;
-pub use evaluation::{Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports};
+pub use evaluation::{
+    Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports, RoleArgument,
+};
 pub(crate) use files::split_sibling;
 pub use files::{FileError, Files, MAX_FILE_BYTES, ManifestDirectory, NoFiles};
 pub(crate) use files::{GIT_DIRECTORY, is_file_of_git};

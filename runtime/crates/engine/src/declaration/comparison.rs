@@ -137,6 +137,7 @@ impl StateComparison<'_> {
 fn change(attribute: &str, before: &Json, after: &Json) -> Change {
     let reason = "cannot be changed in place".to_owned();
     Change {
+        path: None,
         attribute: attribute.to_owned(),
         before: Some(before.clone()),
         after: Some(after.clone()),

@@ -90,5 +90,6 @@ pub(super) fn validated(
             sensitive: from.sensitive,
         },
         only_refreshed: false,
+        review: Default::default(),
     })
 }

@@ -39,7 +39,10 @@ fn revise(report: &mut ResourceReport, outlook: Outlook<'_>) -> bool {
 
     match report.outcome {
         Outcome::CannotPlan if is_provided => {
-            Ending::Expected(report.reason.take().unwrap_or_default()).write_to(report);
+            // The module advises to declare what this plan already brings.
+            let reason = report.reason.take().unwrap_or_default();
+            let cause = reason.split("; ").next().unwrap_or_default();
+            Ending::Expected(cause.to_owned()).write_to(report);
         }
         Outcome::Failed
             if let Some(id) = may_cure_check
@@ -85,6 +88,10 @@ pub(super) struct Forecaster {
 impl Forecaster {
     pub(super) fn new(foreign: BTreeSet<usize>) -> Self {
         Self { foreign, missing_directories: BTreeMap::new() }
+    }
+
+    pub(super) fn is_foreign(&self, index: usize) -> bool {
+        self.foreign.contains(&index)
     }
 
     pub(super) fn revise(&mut self, plan: &PlanSoFar<'_>, index: usize, ended: &mut TurnResult) {
@@ -141,7 +148,25 @@ pub(super) struct PlanSoFar<'p> {
 
 impl<'p> PlanSoFar<'p> {
     fn would_change(&self, index: usize) -> bool {
-        self.reports[index].as_ref().is_some_and(|report| report.outcome == Outcome::WouldChange)
+        let outcome = self.reports[index].as_ref().map(|report| report.outcome);
+        matches!(outcome, Some(Outcome::WouldChange | Outcome::Changed))
+    }
+
+    /// Returns true if a required resource changes something in a tree that the resource at `index` reads or edits. Its
+    /// difference is then no drift.
+    pub(super) fn changes_files_of(&self, index: usize) -> bool {
+        let effects = self.resources[index].effects.iter();
+        let trees: Vec<_> = effects
+            .filter(|effect| effect.domain == PATH && effect.key.0.ends_with(b"/**"))
+            .collect();
+        let is_in_tree = |claim: &Claim| {
+            claim.domain == PATH && trees.iter().any(|tree| covers(&tree.key.0, &claim.key.0))
+        };
+
+        !trees.is_empty()
+            && self
+                .changing_prerequisite(index, |writer| writer.claims.iter().any(is_in_tree))
+                .is_some()
     }
 
     /// Returns a resource that the one at `index` requires, that this plan would change, and that `is_wanted`.
@@ -285,11 +310,11 @@ mod tests {
     #[test]
     fn earlier_change_revises_only_what_it_can_affect() {
         let earlier: ResourceId = "package.a".parse().unwrap();
-        let unknown = || Ending::CannotPlan("no user".to_owned());
+        let unknown = || Ending::CannotPlan("no user; add it".to_owned());
         let failed = || verdict::unplanned("file", "no server".to_owned());
 
         for (ending, fact, outcome, text) in [
-            (unknown(), "", Outcome::CannotPlan, "no user"),
+            (unknown(), "", Outcome::CannotPlan, "no user; add it"),
             (unknown(), "provided", Outcome::WouldChange, "no user"),
             (failed(), "cure", Outcome::WouldChange, "known after `package.a`; now: no server"),
             (Ending::FailedAfterwards("ill".to_owned()), "cure", Outcome::Failed, "ill"),
@@ -312,6 +337,7 @@ mod tests {
             let shown = report.reason.or(report.incomplete_preview).unwrap_or_default();
             assert_eq!(report.outcome, outcome, "{fact}");
             assert!(shown.starts_with(text), "{fact}: {shown}");
+            assert_eq!(shown.contains("add it"), text.contains("add it"), "{fact}");
         }
     }
 }

@@ -44,6 +44,8 @@ pub struct Row {
     pub is_untouched: bool,
     /// True for a deletion that waits for the resources which the run expects to refuse.
     pub is_held_back: bool,
+    /// In a plan: the commands of the resource's health checks, as of the last apply.
+    pub known_checks: Vec<Vec<String>>,
 }
 
 impl Row {

@@ -28,6 +28,7 @@ use super::schedule::{Schedule, UnmetResource};
 use super::{RunObserver, resource, verdict};
 use crate::ending::Ending;
 use crate::resolve::{DeferredResource, NodeResource, ResolvedCatalog, ResolvedResource};
+use crate::review::Reviewed;
 
 /// Settings of a walk.
 #[derive(Debug, Clone, Copy)]
@@ -527,13 +528,15 @@ impl Walk<'_> {
     fn finish(&mut self, index: usize, ended: Result<TurnResult, JournalError>) {
         match ended {
             Ok(mut ended) => {
+                let plan = PlanSoFar {
+                    run: self.run,
+                    resources: &self.catalog.resources,
+                    schedule: &self.schedule,
+                    reports: &self.reports,
+                };
+                ended.report.drift = ended.report.drift && !plan.changes_files_of(index);
+
                 if self.run.mode == RunMode::Noop {
-                    let plan = PlanSoFar {
-                        run: self.run,
-                        resources: &self.catalog.resources,
-                        schedule: &self.schedule,
-                        reports: &self.reports,
-                    };
                     self.forecaster.revise(&plan, index, &mut ended);
                 } else if ended.report.outcome == Outcome::CannotPlan {
                     // No later change of this run can bring what the resource lacks.
@@ -542,6 +545,7 @@ impl Walk<'_> {
                     verdict::unplanned(report.id.type_name.as_str(), reason).write_to(report);
                 }
 
+                self.review(index, &mut ended);
                 let report = self.run.note_outputs(index, ended);
                 let outcome = report.outcome;
                 self.changed_count += usize::from(outcome == Outcome::Changed);
@@ -563,6 +567,21 @@ impl Walk<'_> {
                 self.journal_error.get_or_insert(error);
             }
         }
+    }
+
+    fn review(&self, index: usize, TurnResult { report, resolved, .. }: &mut TurnResult) {
+        let Some(module) = self.run.modules.get(&report.id.type_name) else { return };
+        let reviewed = Reviewed {
+            mode: self.run.mode,
+            node: &self.run.node,
+            catalog: self.catalog,
+            resource: &self.catalog.resources[index],
+            module,
+            resolved: resolved.as_deref(),
+            row: &self.run.rows[index],
+            is_foreign: self.forecaster.is_foreign(index),
+        };
+        reviewed.complete(report);
     }
 
     /// Returns true if a plan cannot tell what the resource needs.

@@ -40,9 +40,10 @@ impl Convergence<'_> {
         &mut self,
         context: &RunContext,
         view: &StateView,
-        prepared: PreparedWalk,
+        mut prepared: PreparedWalk,
     ) -> Result<Report, NodeError> {
         let request = self.request;
+        known_health::add_to_rows(request, &self.admitted.catalog, &mut prepared.joined.rows);
         let (mut resources, premises) = self.walk(context, prepared, None)?;
 
         if request.walk.checks_other_manifests {

@@ -155,6 +155,13 @@ impl ResolvedResource {
             .chain(safety)
     }
 
+    /// Returns the effects that the selected provider adds.
+    pub fn provider_effects(&self) -> &[Effect] {
+        let provider = self.provider.as_ref();
+        let added = provider.and_then(|provider| provider_footprint(self.resource(), provider));
+        added.map_or(&[], |added| &added.effects)
+    }
+
     /// Returns true if `holds` is true for an effect of the declaration.
     pub fn has_effect(&self, holds: impl FnMut(&Effect) -> bool) -> bool {
         self.resource().effects.iter().any(holds)

@@ -15,7 +15,9 @@ use std::path::PathBuf;
 
 use host_access::objects::Domain;
 use host_base::undo_log::LogSettings;
-use host_functions::undo::{Log, Revocation, StepEffect, Undo, UndoCause, UndoPass, UndoStep};
+use host_functions::undo::{
+    Log, Revocation, StepCommand, StepEffect, Undo, UndoCause, UndoPass, UndoStep,
+};
 use runtime_model::author::RunAuthor;
 use runtime_model::canonical;
 use runtime_model::catalog::Catalog;
@@ -27,6 +29,7 @@ use runtime_model::report::{
     Action, Change, EffectClass, LogEntry, Note, NoteKind, Outcome, REPORT_VERSION, Report,
     ResourceReport, RunMode, Severity,
 };
+use runtime_model::review::{CommandPurpose, Impact, ImpactKind, ReportedCommand, ReportedObject};
 use runtime_model::saved_plan::ReleaseIdentity;
 use runtime_model::status::Rollback;
 use runtime_model::undo_limits::UndoLimits;
@@ -39,6 +42,7 @@ use crate::apply::SettledIntents;
 use crate::context::RunContext;
 use crate::error::NodeError;
 use crate::request::NodeRequest;
+use crate::review::user_of_run;
 use crate::rollbacks;
 use crate::run::{Work, run};
 use crate::session::{LockedState, Session};
@@ -938,7 +942,13 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
             () if has_only(StepEffect::Create) => Action::Create,
             () => Action::Update,
         },
+        objects: made.iter().copied().filter_map(object_of_step).collect(),
         changes: made.iter().copied().map(change_of_step).collect(),
+        commands: made.iter().copied().filter_map(command_of_step).collect(),
+        impacts: match mode {
+            RunMode::Noop => impacts_of_steps(&made, has_only(StepEffect::Delete)),
+            RunMode::Apply => BTreeSet::new(),
+        },
         reason: (!reasons.is_empty()).then(|| reasons.join("; ")),
         log,
         ..ResourceReport::untouched(id)
@@ -955,6 +965,38 @@ fn reason_of_step(step: &UndoStep) -> Option<String> {
         StepEffect::Failed(message) => Some(format!("`{}`: {message}", step.subject)),
         _ => None,
     }
+}
+
+fn object_of_step(step: &UndoStep) -> Option<ReportedObject> {
+    if step.effect == StepEffect::Run {
+        return None;
+    }
+
+    // The subject of any other object starts with its kind, as in `user alice`.
+    let (kind, name) = match step.subject.split_once(' ') {
+        Some(parts) if !step.subject.starts_with('/') => parts,
+        _ => (host_access::PATH, step.subject.as_str()),
+    };
+    Some(ReportedObject { kind: kind.to_owned(), name: name.to_owned(), is_auxiliary: false })
+}
+
+fn command_of_step(step: &UndoStep) -> Option<ReportedCommand> {
+    let StepCommand { line, user } = step.command.clone()?;
+    Some(ReportedCommand::new(CommandPurpose::Change, line, user.unwrap_or_else(user_of_run)))
+}
+
+/// With `is_deletion`, the action of the resource already says that its objects go.
+fn impacts_of_steps(steps: &[&UndoStep], is_deletion: bool) -> BTreeSet<Impact> {
+    let mut impacts = BTreeSet::new();
+    for step in steps {
+        let returned = step.returned_access.iter().flatten();
+        impacts.extend(returned.map(|right| Impact::new(ImpactKind::GivesAccess, right)));
+        impacts.extend(step.restarted.iter().map(|unit| Impact::new(ImpactKind::Restarts, unit)));
+        if step.effect == StepEffect::Delete && !is_deletion {
+            impacts.insert(Impact::new(ImpactKind::Deletes, &step.subject));
+        }
+    }
+    impacts
 }
 
 fn change_of_step(step: &UndoStep) -> Change {
@@ -974,6 +1016,7 @@ fn change_of_step(step: &UndoStep) -> Change {
         after: if is_same { None } else { after.map(Into::into) },
         reason: "it gets its earlier state".to_owned(),
         diff: step.diff.clone(),
+        path: None,
     }
 }
 

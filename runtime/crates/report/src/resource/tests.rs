@@ -3,6 +3,8 @@ use runtime_model::report::{
     Action, Note, Outcome, Refresh, RefreshEnding, Report, ResourceReport, Severity,
 };
 
+use runtime_model::review::{CommandPurpose, Impact, ImpactKind, ReportedCommand, ReportedObject};
+
 use crate::{Palette, ReportStyle, render, samples};
 
 fn plain(report: &Report) -> String {
@@ -227,7 +229,7 @@ fn untrusted_text_is_escaped() {
     let bad: Vec<char> =
         text.chars().filter(|c| host_access::text::needs_escape(*c) && *c != '\n').collect();
     assert!(bad.is_empty(), "{bad:?} in {text}");
-    assert_eq!(text.matches("\\u{9b}31m").count(), 13, "every field is shown:\n{text}");
+    assert_eq!(text.matches("\\u{9b}31m").count(), 22, "every field is shown:\n{text}");
 }
 
 /// Returns a report with `evil` in every text field.
@@ -249,6 +251,17 @@ fn hostile(evil: &str) -> Report {
     change.before = Some(evil.into());
     change.reason = evil.to_owned();
     change.diff = text();
+    change.path = text();
+    changed.objects.push(ReportedObject {
+        kind: "path".into(),
+        name: evil.to_owned() + "/",
+        is_auxiliary: false,
+    });
+    changed.impacts.insert(Impact::new(ImpactKind::Stops, evil));
+    changed.commands.push(ReportedCommand {
+        input: text(),
+        ..ReportedCommand::new(CommandPurpose::Change, vec![text()], evil.to_owned())
+    });
     let notes =
         vec![Note { kind: None, severity: Severity::Info, message: evil.to_owned(), hint: text() }];
     Report { notes, ..samples::report(vec![failed, changed]) }

@@ -170,7 +170,7 @@ fn disown_lists_claims() {
 fn colours_only_add_escape_sequences() {
     let report = Some(samples::applied(vec![samples::failed()]));
     let failed = RunOnRecord { report, ..run(record(RunKind::Apply, Some(RunEnding::Failed))) };
-    let coloured = ReportStyle { palette: Palette::coloured(), details: true };
+    let coloured = ReportStyle { palette: Palette::coloured(), details: true, is_approved: false };
     let stripped = anstream::adapter::strip_str(&render(&failed, &coloured)).to_string();
     assert_eq!(stripped, text(&failed));
 }

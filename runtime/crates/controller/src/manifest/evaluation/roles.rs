@@ -20,6 +20,7 @@ use serde_json::Value as Json;
 
 use super::Evaluation;
 use super::instances::{each_key, for_each_members, taint_of_keys};
+use crate::manifest::builtin_roles::BuiltinRole;
 use crate::manifest::resource::join_conditions;
 use crate::manifest::roles::{ON_ATTRIBUTE, SOURCE_ATTRIBUTE, directory_of};
 use crate::manifest::{
@@ -89,10 +90,8 @@ impl Evaluation {
         totals: &mut RoleTotals,
     ) -> Result<(), EvaluationError> {
         // If there is no content, reading the role has already reported why.
-        let body = directory_of(role)
-            .ok()
-            .and_then(|directory| self.manifest.bodies.get(&directory).cloned());
-        let Some(body) = body else { return Ok(()) };
+        let Ok(directory) = directory_of(role) else { return Ok(()) };
+        let Some(body) = self.manifest.bodies.get(&directory).cloned() else { return Ok(()) };
         self.check_role(role, &body);
         self.state().roles.push(role.clone());
         if !self.is_on_this_host(role)? || self.is_skipped(role, None) {
@@ -143,6 +142,14 @@ impl Evaluation {
                 ));
             }
             self.inline(role, id, member.as_ref(), &body, rest);
+
+            if BuiltinRole::in_directory(&directory).is_some() {
+                let given = body.variables.iter().filter(|(name, variable)| {
+                    !variable.sensitive && role.attributes.contains_key(name.as_str())
+                });
+                let names = given.map(|(name, _)| name.clone()).collect();
+                self.state().builtin_roles.insert(id.clone(), names);
+            }
         }
         if let Repetition::Group(expression) = &role.repetition {
             let node = |kind| Expression::new(kind, &expression.span);

@@ -2,14 +2,13 @@
 
 use host_access::UNDO_COMMAND_CAPABILITY;
 use host_functions::undo::is_reversible;
-use runtime_engine::RequiredChanges;
 use runtime_model::report::Action;
 
 use super::ResourceTurn;
 
 impl ResourceTurn<'_> {
-    /// Returns the reason why an undo could not roll the `needed` change back.
-    pub(super) fn irreversibility_reason(&self, needed: &RequiredChanges) -> Option<String> {
+    /// Returns the reason why an undo could not roll a change back, as far as the host knows by itself.
+    pub(super) fn irreversibility_reason(&self, action: Action) -> Option<String> {
         let semantics = self.resolved.semantics();
         let is_builtin = self.resolved.permissions().grant.builtin;
         let mut programs = semantics
@@ -29,7 +28,7 @@ impl ResourceTurn<'_> {
             ));
         }
 
-        if self.resolved.module().description().holds_data && needed.action == Action::Create {
+        if self.resolved.module().description().holds_data && action == Action::Create {
             return Some("it holds data, which an undo keeps".to_owned());
         }
 
@@ -43,6 +42,6 @@ impl ResourceTurn<'_> {
             return Some(format!("nothing records what `{}` changes", request.scope));
         }
 
-        needed.irreversible.clone()
+        None
     }
 }

@@ -36,6 +36,7 @@ use runtime_model::key::Key;
 use runtime_model::report::{
     Action, Change, LogEntry, Outcome, ReportedPhase, ResourceReport, RunMode,
 };
+use runtime_model::review::{Impact, ImpactKind};
 use runtime_policy::Refusal;
 use runtime_state::journal::{JournalError, ResourceRecord};
 use serde_json::Value as Json;
@@ -48,6 +49,7 @@ use super::{denials, group, health, verdict};
 use crate::admission::AdmittedModule;
 use crate::ending::Ending;
 use crate::resolve::{DeferredResource, ResolvedResource};
+use crate::review::impacts_of_files;
 
 /// Processes `resolved` and returns the result.
 ///
@@ -93,7 +95,8 @@ pub(super) async fn process(
     }
 
     turn.report.duration_us = elapsed_microseconds(started);
-    Ok(TurnResult { report: turn.report, outputs: turn.outputs, has_obstacle })
+    let resolved = Some(Arc::clone(resolved));
+    Ok(TurnResult { report: turn.report, outputs: turn.outputs, has_obstacle, resolved })
 }
 
 /// Resolves a deferred resource, then processes it.
@@ -165,11 +168,13 @@ pub(super) struct TurnResult {
     /// True if nothing was changed because of an obstacle that other resources may still remove.
     /// The resource is then retried after them.
     pub(super) has_obstacle: bool,
+    /// `None` if the resource has ended without a known desired state.
+    pub(super) resolved: Option<Arc<ResolvedResource>>,
 }
 
 impl From<ResourceReport> for TurnResult {
     fn from(report: ResourceReport) -> Self {
-        Self { report, outputs: None, has_obstacle: false }
+        Self { report, outputs: None, has_obstacle: false, resolved: None }
     }
 }
 
@@ -532,8 +537,10 @@ impl<'a> ResourceTurn<'a> {
             return Ok(Conclusion::at_obstacle(verdict.into(), self.run.mode).into());
         }
 
-        let stops = self.units_to_stop().into_iter().map(|unit| format!("stop and disable {unit}"));
-        self.report.prerequisites.extend(stops);
+        for unit in self.units_to_stop() {
+            self.report.prerequisites.push(format!("stop and disable {unit}"));
+            self.report.impacts.insert(Impact::new(ImpactKind::Stops, unit));
+        }
 
         if let Some(action) = needed.prerequisite.clone() {
             return self.prerequisite(attempt, action, context, checked_at).await;
@@ -622,8 +629,10 @@ impl<'a> ResourceTurn<'a> {
         }
         self.report.incomplete_preview.clone_from(&needed.incomplete_preview);
 
-        self.report.irreversible =
-            if self.run.mode == RunMode::Noop { self.irreversibility_reason(needed) } else { None };
+        if self.run.mode == RunMode::Noop {
+            self.report.irreversible =
+                self.irreversibility_reason(needed.action).or_else(|| needed.irreversible.clone());
+        }
 
         let with_diff = self.run.mode == RunMode::Noop || needed.action != Action::Create;
         let last_state = self.recorded().map_or("", |last| last.inputs.text());
@@ -651,6 +660,9 @@ impl<'a> ResourceTurn<'a> {
             self.written_files.extend(paths.map(|claim| claim.key.clone()));
         }
 
+        if self.run.mode == RunMode::Noop && self.resolved.admitted().grant.builtin {
+            self.report.impacts = impacts_of_files(attempt.host(), needed, &self.written_files);
+        }
         self.warn_of_earlier_command();
 
         let desired = &self.resolved.desired_with_provider;
@@ -658,6 +670,7 @@ impl<'a> ResourceTurn<'a> {
         let fingerprint = self.run.fingerprints.of(self.resolved);
         let is_drift = |recorded: &ResourceRecord| {
             recorded.difference_is_drift(desired, &component, fingerprint.as_deref())
+                && (needed.observed.is_none() || needed.observed != recorded.observed)
         };
         self.report.drift = self.recorded().is_some_and(is_drift);
     }
@@ -771,5 +784,6 @@ fn to_report_change(
         after: change.after.clone(),
         reason: change.reason.clone(),
         diff,
+        path: change.content.as_ref().map(|content| content.path.to_string()),
     }
 }

@@ -11,7 +11,7 @@ use runtime_engine::{
 };
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::ids::ResourceId;
-use runtime_model::report::{Refresh, RefreshEnding, ReportedPhase, RunMode};
+use runtime_model::report::{Action, Refresh, RefreshEnding, ReportedPhase, RunMode};
 use runtime_state::journal::{
     CloseReason, IntentOperation, IntentOutcome, JournalError, OpenObligation, Settlement,
 };
@@ -55,7 +55,14 @@ impl ResourceTurn<'_> {
             }
             let ending = if refreshable { RefreshEnding::Would } else { RefreshEnding::Suppressed };
             self.report.refresh = Some(Refresh { because_of, ending });
-            return Ok(if refreshable { Ending::Planned } else { Ending::Unchanged });
+            if !refreshable {
+                return Ok(Ending::Unchanged);
+            }
+
+            if self.is_command() {
+                self.report.irreversible = self.irreversibility_reason(Action::Unchanged);
+            }
+            return Ok(Ending::Planned);
         }
 
         let owed = self.owed_refreshes().await?;

@@ -58,16 +58,7 @@ impl ResourceTurn<'_> {
         let awaited = preview.awaited_by(id);
 
         match result {
-            Ok(ValidatorResult { ended: ProcessStatus::Exited(0), .. }) => {
-                if is_plan && !unknown.is_empty() {
-                    self.inform([format!(
-                        "`{}` succeeded {}",
-                        validation.attribute,
-                        missing_files_clause(&unknown)
-                    )]);
-                }
-                Ok(())
-            }
+            Ok(ValidatorResult { ended: ProcessStatus::Exited(0), .. }) => Ok(()),
             Ok(result) if is_plan && !awaited.is_empty() => {
                 let name = &validation.attribute;
                 self.report.incomplete_preview =
