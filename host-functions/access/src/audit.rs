@@ -9,7 +9,9 @@ use tracing::Span;
 use tracing::field::Empty;
 
 use super::permissions::Permissions;
-use super::phase::Phase;
+use super::phase::{Operation, Phase};
+use crate::text::escape;
+use crate::{Access, AccessRequest, Domain, PATH, Permission};
 
 /// Record of one host call.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -103,6 +105,34 @@ impl AuditTrail {
                 subject,
                 verdict,
             });
+        }
+    }
+
+    /// Logs each object that an allowed call changes, and each program that it runs outside the sandbox of a query.
+    pub fn add_changes(&self, span: &Span, request: &AccessRequest) {
+        if !tracing::enabled!(tracing::Level::TRACE) {
+            return;
+        }
+
+        let _entered = span.enter();
+        let is_change = request.operation == Operation::Change;
+        for permission in &request.permissions {
+            let (kind, name) = match permission {
+                Permission::Path { path, operation }
+                    if is_change && operation.access() == Access::Write =>
+                {
+                    (PATH, path.to_string())
+                }
+                Permission::Object { domain, verb, name } if is_change && *verb != "read" => {
+                    (domain.as_str(), escape(name))
+                }
+                Permission::Command { verb: "run" | "check", arguments, .. } => {
+                    let program = arguments.first().and_then(Option::as_deref);
+                    (Domain::Process.as_str(), escape(program.unwrap_or_default()))
+                }
+                _ => continue,
+            };
+            tracing::trace!(call = request.function, kind, name, "host call changes an object");
         }
     }
 

@@ -465,6 +465,9 @@ impl HostContext {
             &request.subject,
             if late.is_ok() { AccessVerdict::Allowed } else { AccessVerdict::TooLate },
         );
+        if late.is_ok() && !self.withholds_subjects() {
+            self.node.audit().add_changes(&self.span, request);
+        }
         self.trace_call();
         late
     }
@@ -525,10 +528,13 @@ impl HostContext {
         }
     }
 
+    /// A guest that has read a secret could put it in any argument.
+    fn withholds_subjects(&self) -> bool {
+        self.has_read_secret && !self.permissions.grant.builtin
+    }
+
     fn record(&self, call: &str, subject: &str, verdict: AccessVerdict) {
-        // A guest that has read a secret could put it in any argument.
-        let is_withheld = self.has_read_secret && !self.permissions.grant.builtin;
-        let subject = if is_withheld { "(sensitive)" } else { subject };
+        let subject = if self.withholds_subjects() { "(sensitive)" } else { subject };
         self.node.audit().add(&self.span, &self.permissions, self.phase, call, subject, verdict);
     }
 }

@@ -4,6 +4,7 @@
 //! `RUNTIME_TEST_SEED` chooses other sequences.
 #![allow(clippy::disallowed_methods, reason = "tests read files and run programs")]
 
+mod completeness;
 mod excuses;
 mod projects;
 mod testbed;
@@ -81,12 +82,15 @@ fn check(text: &str, machine: Option<Machine>, count: u32) {
         // Each type gets other sequences.
         errors.extend(laws.search(count, seed * 100_000 + text.len() as u64).err());
     }
+    let changing_runs = laws.changing_runs;
     let messages = BTreeSet::from_iter(errors.iter().map(|error| match error {
         LawError::Broken { law, message } => format!("\n{law:?}: {message}"),
         LawError::Testbed(error) => format!("\nNotTried: {error}\n"),
     }));
     assert!(messages.is_empty(), "{}", String::from_iter(messages));
-    assert!(laws.changing_runs > 0, "no run has changed anything");
+    assert!(changing_runs > 0, "no run has changed anything");
+    assert!(testbed.omissions.is_empty(), "a plan was not complete: {:#?}", testbed.omissions);
+    assert!(testbed.has_seen_change || text.contains("\"query\""), "the audit trail has no change");
     println!("{} sequences have passed", sequences.len() + count as usize);
 }
 

@@ -13,6 +13,7 @@ use runtime_rehearsal::laws::{describe, run_result};
 use testkit::cases;
 use testkit::machine::{Machine, System};
 
+use super::completeness::{WITH_TRAIL, omissions};
 use super::excuses::{EXCUSES, PROJECTS};
 use super::read_file;
 use crate::services::acme::PEBBLE;
@@ -135,14 +136,21 @@ fn stuck(report: &Report) -> BTreeSet<String> {
 }
 
 impl Life<'_> {
-    /// Runs a command of the program. No resource may fail, and only a documented case may be stuck.
-    fn run(&self, step: &str, arguments: &str) -> Result<Report, String> {
-        let script = format!("cd /root/site; exec runtime --json {arguments}");
+    fn start(&self, variable: &str, arguments: &str) -> CommandEnd {
+        let script = format!("cd /root/site; exec env {variable} runtime --json {arguments}");
         let output = self.machine.command(&["sh", "-c", &script]).output().unwrap();
         let [stdout, stderr] = [output.stdout, output.stderr]
             .map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-        let report = run_result(&CommandEnd { status: output.status, stdout, stderr })
-            .map_err(|error| format!("{step}: {error}"))?;
+        CommandEnd { status: output.status, stdout, stderr }
+    }
+
+    fn run(&self, step: &str, arguments: &str) -> Result<Report, String> {
+        Self::judge(step, &self.start("", arguments))
+    }
+
+    /// No resource may fail, and only a documented case may be stuck.
+    fn judge(step: &str, end: &CommandEnd) -> Result<Report, String> {
+        let report = run_result(end).map_err(|error| format!("{step}: {error}"))?;
 
         let is_fault = |resource: &&ResourceReport| match resource.outcome {
             Outcome::Stuck => !EXCUSES.iter().any(|excuse| {
@@ -167,7 +175,13 @@ impl Life<'_> {
 
     fn apply(&mut self, step: &str, declarations: &str, removed: &str) -> Result<Report, String> {
         self.write(declarations, removed);
-        let report = self.run(step, "apply --again --allow-older --allow-removals")?;
+        let options = "--again --allow-older --allow-removals";
+        let plan = run_result(&self.start("", &format!("plan {options}")))
+            .map_err(|error| format!("the plan of {step}: {error}"))?;
+
+        let end = self.start(WITH_TRAIL, &format!("apply {options}"));
+        let report = Self::judge(step, &end)?;
+        forbid(&format!("the plan of {step} was not complete"), omissions(&plan, &end.stderr))?;
         if report.summary().changed > 0 {
             self.changing_runs.extend(report.run.clone());
         }

@@ -1,6 +1,6 @@
 //! A test machine on which the laws are tried.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 use std::rc::Rc;
 
@@ -8,9 +8,12 @@ use runtime_bundle::Bundle;
 use runtime_command::error::CommandError;
 use runtime_controller::manifest_tests::TryFile;
 use runtime_model::catalog::Catalog;
+use runtime_model::report::Report;
 use runtime_rehearsal::CommandEnd;
 use runtime_rehearsal::laws::{RunResult, STATE_DIRECTORY, Testbed, run_result};
 use testkit::machine::Machine;
+
+use super::completeness::{WITH_TRAIL, omissions};
 
 pub(super) struct LawMachine {
     /// `None` inside a virtual machine, which is itself the testbed.
@@ -18,6 +21,12 @@ pub(super) struct LawMachine {
     setup: String,
     /// The path of the bundle and the catalog of each manifest.
     compiled: BTreeMap<String, (String, Rc<Catalog>)>,
+    /// The last command, if it was a plan, with its manifest.
+    last_plan: Option<(String, Report)>,
+    /// What an apply has done, and the plan before it has not announced.
+    pub(super) omissions: BTreeSet<String>,
+    /// True once the trail of an apply has had a change, so that it can judge a plan.
+    pub(super) has_seen_change: bool,
 }
 
 impl LawMachine {
@@ -26,7 +35,14 @@ impl LawMachine {
             !file.reset.is_empty(),
             "one machine serves all sequences, so the file needs `reset`"
         );
-        Self { machine, setup: file.setup.join("\n"), compiled: BTreeMap::new() }
+        Self {
+            machine,
+            setup: file.setup.join("\n"),
+            compiled: BTreeMap::new(),
+            last_plan: None,
+            omissions: BTreeSet::new(),
+            has_seen_change: false,
+        }
     }
 
     fn require(&mut self, script: &str) -> Result<(), CommandError> {
@@ -34,11 +50,9 @@ impl LawMachine {
         if end.status.success() { Ok(()) } else { Err(CommandError::Refused(end.stderr)) }
     }
 
-    fn run(&mut self, arguments: &str) -> Result<RunResult, CommandError> {
-        Ok(run_result(
-            &self.script(&format!(
-                "exec runtime --json {arguments} --state-dir={STATE_DIRECTORY}"
-            ))?,
+    fn run(&mut self, variable: &str, arguments: &str) -> Result<CommandEnd, CommandError> {
+        self.script(&format!(
+            "{variable} exec runtime --json {arguments} --state-dir={STATE_DIRECTORY}"
         ))
     }
 }
@@ -50,6 +64,11 @@ impl Testbed for LawMachine {
     }
 
     fn script(&mut self, script: &str) -> Result<CommandEnd, CommandError> {
+        // An apply for a reference follows a reset, and not its own plan.
+        if script.starts_with("rm -rf") {
+            self.last_plan = None;
+        }
+
         let mut shell = self
             .machine
             .as_ref()
@@ -78,14 +97,29 @@ impl Testbed for LawMachine {
     }
 
     fn converge(&mut self, command: &str, manifest: &str) -> Result<RunResult, CommandError> {
-        self.run(&format!(
-            "{command} {} --again --allow-older --allow-removals",
-            self.compiled[manifest].0
-        ))
+        let bundle = &self.compiled[manifest].0;
+        let arguments = format!("{command} {bundle} --again --allow-older --allow-removals");
+        let plan =
+            self.last_plan.take().filter(|(planned, _)| command == "apply" && planned == manifest);
+
+        let Some((_, plan)) = plan else {
+            let result = run_result(&self.run("", &arguments)?);
+            if command == "plan" {
+                self.last_plan = result.clone().ok().map(|plan| (manifest.to_owned(), plan));
+            }
+            return Ok(result);
+        };
+
+        let end = self.run(&format!("export {WITH_TRAIL};"), &arguments)?;
+        self.has_seen_change |= end.stderr.contains("host call changes an object");
+        let omitted = omissions(&plan, &end.stderr).into_iter();
+        self.omissions.extend(omitted.map(|omission| format!("{omission} in {manifest}")));
+        Ok(run_result(&end))
     }
 
     fn undo(&mut self) -> Result<RunResult, CommandError> {
-        self.run("undo --yes --packages")
+        self.last_plan = None;
+        Ok(run_result(&self.run("", "undo --yes --packages")?))
     }
 
     fn watched_paths(&self) -> Vec<String> {
