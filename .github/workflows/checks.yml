@@ -22,6 +22,6 @@ jobs:
         with:
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       # The tests boot machines in namespaces, which needs root.
       - run: sudo env "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" .ci/run

@@ -17,7 +17,7 @@ jobs:
         run: |
           sudo apt-get update
           sudo apt-get install --yes musl-tools rpm python3-venv qemu-user-static apt-utils createrepo-c umoci
-          rustup default 1.95
+          rustup default 1.100
       - name: Build
         env:
           RUNTIME_DOWNLOAD_URL: ${{ vars.DOWNLOAD_URL }}

@@ -17,7 +17,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - run: sudo apt-get update && sudo apt-get install --yes cloud-image-utils musl-tools qemu-system-x86
       - run: cargo xtask package
       - run: sudo sh -e tests/services/ubuntu/cloud_image.sh target/package/runtime-amd64 24.04

@@ -265,7 +265,7 @@ fn python_example_converges() {
 fn javascript_example_converges() {
     assert_example_converges(
         "note.js",
-        "npm install --silent --prefix . @bytecodealliance/jco@1.42.0 @bytecodealliance/componentize-js@0.23.0
+        "npm install --silent --prefix . @bytecodealliance/jco@1.43.0 @bytecodealliance/componentize-js@0.23.0
          npx jco componentize note.js --wit wit/ --world-name resource-type --disable all -o note.wasm",
     );
 }

@@ -131,7 +131,7 @@ pub fn digest(
 
     let take_room = |log: &OpenLog| {
         log.remaining_bytes
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |room| room.checked_sub(size))
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, |room| room.checked_sub(size))
     };
     let needs_no_room = is_for_login && size <= MAX_LOGIN_FILE_BYTES;
     let mut copy = log.filter(|log| take_room(log).is_ok() || needs_no_room).map(ContentCopy::new);

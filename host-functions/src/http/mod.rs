@@ -70,6 +70,7 @@ impl HostContext {
         } else {
             Vec::new()
         };
+        #[expect(deprecated, reason = "see `rustls` in the workspace's Cargo.toml")]
         let tls = TlsConfig::builder()
             .provider(TlsProvider::Rustls)
             .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))

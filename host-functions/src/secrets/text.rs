@@ -165,7 +165,7 @@ impl SecretEncoding {
         let quoted = |doubled: &[u8]| {
             let repeat =
                 |byte: &u8| std::iter::repeat_n(*byte, 1 + usize::from(doubled.contains(byte)));
-            [b'\''].into_iter().chain(value.iter().flat_map(repeat)).chain([b'\'']).collect()
+            b"'".iter().copied().chain(value.iter().flat_map(repeat)).chain(*b"'").collect()
         };
         Zeroizing::new(match self {
             Self::Raw | Self::Line | Self::Word => value.to_vec(),

@@ -268,9 +268,8 @@ impl HostContext {
 }
 
 fn digest(key: Option<&[u8; 32]>, answer: &impl Serialize) -> Option<[u8; 32]> {
-    let bytes = Zeroizing::new(
-        postcard::to_extend(answer, Vec::with_capacity(64)).expect("an answer is plain data"),
-    );
+    let mut bytes = Zeroizing::new(Vec::with_capacity(64));
+    postcard::to_extend(answer, &mut *bytes).expect("an answer is plain data");
     (!bytes.is_empty()).then(|| {
         Sha256::new_with_prefix(key.unwrap_or(&[0; 32])).chain_update(&*bytes).finalize().into()
     })
@@ -355,7 +354,7 @@ mod root_tests {
             )
         });
         assert_eq!(
-            memchr::memmem::find(&postcard::to_allocvec(&trace.unwrap()).unwrap(), b"hunter2"),
+            memchr::memmem::find(&postcard::to_vec(&trace.unwrap()).unwrap(), b"hunter2"),
             None
         );
     }

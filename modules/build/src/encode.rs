@@ -76,8 +76,8 @@ pub fn to_component(bytes: &[u8]) -> Result<Vec<u8>, EncodeError> {
 }
 
 fn encode(module: &[u8]) -> Result<Vec<u8>, EncodeError> {
-    let encoder = ComponentEncoder::default().validate(true);
-    let encoded = encoder.module(module).and_then(|mut encoder| encoder.encode());
+    let mut encoder = ComponentEncoder::default();
+    let encoded = encoder.validate(true).module(module).and_then(ComponentEncoder::encode);
     encoded.map_err(|source| {
         let old_wasi = module.windows(WASI_PREVIEW_1.len()).any(|window| window == WASI_PREVIEW_1);
         if old_wasi { EncodeError::WasiPreview1 } else { EncodeError::Invalid(source.into()) }

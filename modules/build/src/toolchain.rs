@@ -17,6 +17,10 @@ pub const FORCE_VARIABLE: &str = "RUNTIME_WASM_TOOLCHAIN";
 const DEBIAN_RUSTC: &str = "/usr/bin/rustc";
 const DEBIAN_CARGO: &str = "/usr/bin/cargo";
 
+/// Oldest release of Debian's compiler that builds the guests. Debian follows Rust with a delay, so
+/// this is older than the `rust-version` of the crates.
+const OLDEST_DEBIAN_RUST: &str = "1.96";
+
 /// Linkers to use if there is no `rust-lld`, best first. From the packages `lld-19` and `lld`.
 const DEBIAN_LINKERS: &[&str] = &["/usr/bin/wasm-ld-19", "/usr/bin/wasm-ld"];
 
@@ -246,7 +250,7 @@ impl Toolchain {
         }
         let rustc = PathBuf::from(DEBIAN_RUSTC);
         let identity = Identity::query(environment, &rustc)?;
-        if !is_new_enough(&identity.release, env!("CARGO_PKG_RUST_VERSION")) {
+        if !is_new_enough(&identity.release, OLDEST_DEBIAN_RUST) {
             return Ok(Err(format!(
                 "`{DEBIAN_RUSTC}` {} is too old (Debian package `rustc-web`)",
                 identity.release
@@ -307,7 +311,7 @@ impl Toolchain {
     pub fn build_arguments(&self) -> Vec<&'static str> {
         let mut arguments = vec!["build", "--target", self.target.triple()];
         if self.origin == ToolchainOrigin::Debian {
-            arguments.extend(["-Z", "build-std=std,panic_abort"]);
+            arguments.extend(["-Z", "build-std=std,panic_abort", "--ignore-rust-version"]);
         }
         arguments
     }

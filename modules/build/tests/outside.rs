@@ -21,7 +21,7 @@ edition = "2024"
 crate-type = ["cdylib"]
 
 [dependencies]
-wit-bindgen = { version = "=0.61.1", default-features = false, features = ["macros", "realloc"] }
+wit-bindgen = { version = "=0.64.1", default-features = false, features = ["macros", "realloc"] }
 # With the macros and the profile of the built-in components, cargo reuses their build.
 runtime-sdk-derive = { path = "MODULES/sdk/derive" }
 thiserror = "2"

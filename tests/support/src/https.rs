@@ -120,6 +120,7 @@ impl Server {
         let certified_key =
             rcgen::generate_simple_self_signed(names).expect("a certificate can be made");
         let key = PrivateKeyDer::Pkcs8(certified_key.signing_key.serialize_der().into());
+        #[expect(deprecated, reason = "see `rustls` in the workspace's Cargo.toml")]
         let config =
             ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
                 .with_safe_default_protocol_versions()

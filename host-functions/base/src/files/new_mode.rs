@@ -37,7 +37,7 @@ fn access_list_mode(list: &[u8]) -> Option<u32> {
     let mut mode = 0;
     let mut group = 0;
     let mut mask = None;
-    for entry in list.get(4..)?.chunks_exact(8) {
+    for entry in list.get(4..)?.as_chunks::<8>().0 {
         let bits = u32::from(entry[2] & 7);
         match u16::from_le_bytes([entry[0], entry[1]]) {
             0x01 => mode |= bits << 6,

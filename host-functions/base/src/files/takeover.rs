@@ -63,8 +63,8 @@ pub fn remove_named_entries(object: BorrowedFd<'_>) -> Result<(), Errno> {
     done(rustix::fs::fgetxattr(object, ACCESS_LIST, list.as_mut_slice()).and_then(|length| {
         // Without the whole list, the group would get the rights of the mask.
         let (version, entries) = list[..length].split_at(length.min(4));
-        let base_entries =
-            entries.chunks_exact(8).filter(|entry| !NAMED_TAGS.contains(&entry[0])).flatten();
+        let (entries, _) = entries.as_chunks::<8>();
+        let base_entries = entries.iter().filter(|entry| !NAMED_TAGS.contains(&entry[0])).flatten();
         rustix::fs::fsetxattr(
             object,
             ACCESS_LIST,

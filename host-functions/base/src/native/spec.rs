@@ -252,7 +252,7 @@ impl ConfinedStatus {
 /// Writes a spec or a report.
 pub fn send(to: &mut impl Write, message: &impl Serialize) -> io::Result<()> {
     // A buffer that grows would leave copies of sensitive values behind.
-    let size = postcard::serialize_with_flavor(message, postcard::ser_flavors::Size::default());
+    let size = postcard::serialized_size(message);
     let mut bytes = Zeroizing::new(vec![0; size.map_err(io::Error::other)?]);
     postcard::to_slice(message, &mut bytes).map_err(io::Error::other)?;
     to.write_all(&bytes.len().to_ne_bytes())?;

@@ -52,6 +52,7 @@ fn get(
         None => (outer_scheme, (Ipv4Addr::LOCALHOST, outer_port)),
     };
     // The connection stays on this machine, and carries no secret. An expired certificate must not stop a deploy.
+    #[expect(deprecated, reason = "see `rustls` in the workspace's Cargo.toml")]
     let tls = TlsConfig::builder()
         .provider(TlsProvider::Rustls)
         .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))

@@ -133,11 +133,20 @@ impl ProgramStep {
         let variables =
             self.environment.iter().map(|(name, pattern, _)| format!("{name}={pattern}"));
         let mut tool = Tool::new(leak(self.line.iter().cloned())).environment(leak(variables));
-        tool = self.user.iter().fold(tool, |tool, user| tool.user(user));
-        tool = self.connect.iter().fold(tool, |tool, server| tool.connect(server));
+        if let Some(user) = &self.user {
+            tool = tool.user(user);
+        }
+        if let Some(server) = &self.connect {
+            tool = tool.connect(server);
+        }
         tool = self.writes.iter().fold(tool, |tool, writes| tool.writes(writes.scope()));
-        tool = self.unreachable.iter().fold(tool, |tool, text| tool.unreachable(text));
-        tool = self.stdin.iter().fold(tool, |tool, _| tool.stdin());
+        if let Some(text) = &self.unreachable {
+            tool = tool.unreachable(text);
+        }
+        if self.stdin.is_some() {
+            tool = tool.stdin();
+        }
+
         if self.unconfined { tool.unconfined() } else { tool }
     }
 

@@ -193,7 +193,7 @@ fn read_index(program: &File, size: u64, count: usize) -> io::Result<Vec<IndexEn
     let offset = end_offset.checked_sub(bytes.len() as u64).ok_or_else(invalid)?;
     program.read_exact_at(&mut bytes, offset)?;
     let number = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("8 bytes"));
-    let entries = bytes.chunks_exact(ENTRY_BYTES).map(|entry| IndexEntry {
+    let entries = bytes.as_chunks::<ENTRY_BYTES>().0.iter().map(|entry| IndexEntry {
         digest: ComponentDigest::from_bytes(entry[..32].try_into().expect("32 bytes")),
         offset: number(&entry[32..40]),
         length: number(&entry[40..]),

@@ -6,7 +6,7 @@
 use std::cell::UnsafeCell;
 use std::sync::{Arc, OnceLock};
 
-use wasmtime::{Config, LinearMemory, MemoryCreator, MemoryType};
+use wasmtime::{Config, LinearMemory, MemoryCreator, MemoryRequest};
 
 /// Receives the content of a guest memory when it is freed.
 pub type MemoryWatch = Arc<dyn Fn(&[u8]) + Send + Sync>;
@@ -37,16 +37,10 @@ struct WatchedMemoryCreator(MemoryWatch);
 // SAFETY: each memory is a separate heap allocation. It is read only after wasmtime has dropped
 // it.
 unsafe impl MemoryCreator for WatchedMemoryCreator {
-    fn new_memory(
-        &self,
-        _: MemoryType,
-        minimum: usize,
-        _: Option<usize>,
-        reserved: Option<usize>,
-        guard: usize,
-    ) -> Result<Box<dyn LinearMemory>, String> {
-        if guard != 0 || reserved.is_some_and(|reserved| reserved > minimum) {
-            return Err("watched memories do not support reservations or guards".to_owned());
+    fn new_memory(&self, request: &MemoryRequest<'_>) -> wasmtime::Result<Box<dyn LinearMemory>> {
+        let minimum = request.minimum();
+        if request.guard_size_in_bytes() != 0 || request.reserved_size_in_bytes() > minimum {
+            wasmtime::bail!("watched memories do not support reservations or guards");
         }
         Ok(Box::new(WatchedMemory { bytes: zeros(minimum), watch: Arc::clone(&self.0) }))
     }

@@ -92,10 +92,8 @@ impl Traces {
     /// Adds a check that has the same arguments as the check of the next run.
     pub fn add(&self, id: &ResourceId, check: &CheckTrace) {
         if let Some(cache) = &self.cache {
-            cache.insert(
-                CacheKey::of(id),
-                &postcard::to_allocvec(check).expect("a trace is plain data"),
-            );
+            cache
+                .insert(CacheKey::of(id), &postcard::to_vec(check).expect("a trace is plain data"));
         }
     }
 

@@ -143,6 +143,9 @@ impl PublicKey {
     }
 }
 
+/// The only algorithm that every released version can verify.
+const ALGORITHM: minisign::KeyAlgorithm = minisign::KeyAlgorithm::Ed25519;
+
 /// A key that signs.
 pub struct SecretKey(minisign::SecretKey);
 
@@ -151,8 +154,8 @@ impl SecretKey {
     pub fn generate(password: Option<String>) -> Result<(Zeroizing<String>, PublicKey), KeyError> {
         let failed = |error: minisign::PError| KeyError::Generate(error.to_string());
         let pair = match password {
-            Some(_) => minisign::KeyPair::generate_encrypted_keypair(password),
-            None => minisign::KeyPair::generate_unencrypted_keypair(),
+            Some(_) => minisign::KeyPair::generate_encrypted_keypair(ALGORITHM, password),
+            None => minisign::KeyPair::generate_unencrypted_keypair(ALGORITHM),
         };
         let pair = pair.map_err(failed)?;
         let file = pair.sk.to_box(Some("secret key for runtime")).map_err(failed)?;
@@ -164,6 +167,10 @@ impl SecretKey {
         let bytes = file.lines().nth(1).and_then(|line| BASE64_STANDARD.decode(line.trim()).ok());
         let bytes = Zeroizing::new(bytes.unwrap_or_default());
         let key = minisign::SecretKey::from_bytes(&bytes).map_err(|_| KeyError::NotSecret)?;
+        if key.algorithm() != ALGORITHM {
+            return Err(KeyError::NotSecret);
+        }
+
         if !key.is_encrypted() {
             let key = Self(key);
             // minisign writes no checksum for a key without a password.
@@ -193,7 +200,7 @@ impl SecretKey {
 
     #[cfg(test)]
     pub(crate) fn for_tests() -> Self {
-        Self(minisign::KeyPair::generate_unencrypted_keypair().unwrap().sk)
+        Self(minisign::KeyPair::generate_unencrypted_keypair(ALGORITHM).unwrap().sk)
     }
 }
 

@@ -223,7 +223,9 @@ pub(super) fn database(
 }
 
 fn is_short_read(error: &rusqlite::Error) -> bool {
-    error.sqlite_error().is_some_and(|error| error.extended_code == ffi::SQLITE_IOERR_SHORT_READ)
+    error
+        .sqlite_error()
+        .is_some_and(|error| error.extended_code.get() == ffi::SQLITE_IOERR_SHORT_READ)
 }
 
 fn is_unreadable_value(error: &rusqlite::Error) -> bool {

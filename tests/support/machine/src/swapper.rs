@@ -60,7 +60,7 @@ pub fn swap_if_requested() {
     let at = |name: &str| Path::new(&directory).join(name);
     let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::NOFOLLOW;
     let real = rustix::fs::open(at("a"), flags, Mode::empty()).expect("`a` is a directory");
-    for round in 0_u64.. {
+    for round in 0..=u64::MAX {
         if round % ROUNDS_BETWEEN_PAUSES == 0 {
             std::thread::sleep(PAUSE);
         }

@@ -35,6 +35,7 @@ const MAX_REDIRECTS: usize = 5;
 
 /// Returns a client that follows no redirect, and returns every status.
 pub fn agent(roots: &[Certificate<'static>]) -> Agent {
+    #[expect(deprecated, reason = "see `rustls` in the workspace's Cargo.toml")]
     let tls = TlsConfig::builder()
         .provider(TlsProvider::Rustls)
         .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))

@@ -46,10 +46,9 @@ impl Budget {
 
     /// Takes steps from the budget.
     pub fn spend(&self, steps: u64) -> Result<(), String> {
-        let taken =
-            self.remaining.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |remaining| {
-                remaining.checked_sub(steps)
-            });
+        let taken = self.remaining.try_update(Ordering::Relaxed, Ordering::Relaxed, |remaining| {
+            remaining.checked_sub(steps)
+        });
         taken
             .map(|_| ())
             .map_err(|_| format!("evaluation exceeds the limit of {} steps", self.limit))

@@ -368,8 +368,7 @@ fn read_yaml(
         Some(EventData::SequenceStart { anchor, tag: None, .. }) => (anchor, children()?.into()),
         Some(EventData::MappingStart { anchor, tag: None, .. }) => (
             anchor,
-            Dict::of(children()?.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())))?
-                .into(),
+            Dict::of(children()?.as_chunks::<2>().0.iter().cloned().map(Into::into))?.into(),
         ),
         Some(EventData::Alias { anchor }) => {
             (None, anchors.get(&anchor).ok_or("unknown anchor")?.clone())

@@ -134,8 +134,6 @@ fn remove_stale(directory: &Path) {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write as _;
-
     use super::*;
 
     #[test]
