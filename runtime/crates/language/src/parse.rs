@@ -299,7 +299,7 @@ mod tests {
         assert!(endless.contains("only the word after `<<`"), "{endless}");
         let many = format!("a = {}{}\n", "[".repeat(300), "]".repeat(300));
         assert!(error_of(many).contains("nested deeper than 64 levels"));
-        let empty = "a = <<E\nE\nb = \"%{ if true }\"%{ endif }\"\n".to_owned();
+        let empty = "a = <<E\nE\nb = \"%{ if true }x%{ endif }\"\n".to_owned();
         assert!(body(&SourceText::new("site.hcl", empty)).is_ok());
     }
 }

@@ -9,14 +9,12 @@
 //! it removes indentation.
 
 use hcl_edit::Span;
-use hcl_edit::parser::parse_expr;
 use hcl_edit::template::{
     Directive, Element, ForDirective, HeredocTemplate, IfDirective, Strip, Template,
 };
 use runtime_model::expression::{Expression, ExpressionKind, ForExpression, ForForm, SourceSpan};
 use serde_json::json;
 
-use super::diagnostic::Diagnostic;
 use super::lower::Lowering;
 
 /// One piece of a template. Directives and expressions can strip the text before and after them.
@@ -47,8 +45,6 @@ impl TemplatePiece {
 enum Text {
     /// In quotes: the text that the parser unescaped.
     Quoted,
-    /// In a directive in quotes: the source, because the parser leaves its escapes as they are.
-    InQuotedDirective,
     /// In heredocs and files: the lines of the source.
     Lines,
 }
@@ -91,12 +87,10 @@ impl Lowering<'_> {
         span: &SourceSpan,
         pieces: &mut Vec<TemplatePiece>,
     ) {
-        let nested = if matches!(text, Text::Lines) { text } else { Text::InQuotedDirective };
         for element in template.iter() {
             match element {
                 Element::Literal(literal) => match (text, literal.span()) {
                     (Text::Lines, Some(range)) => self.lines(range, pieces),
-                    (Text::InQuotedDirective, Some(range)) => self.unescape(range, pieces),
                     (_, range) => {
                         let span =
                             range.map_or_else(|| span.clone(), |range| self.source.span(range));
@@ -108,10 +102,10 @@ impl Lowering<'_> {
                 }
                 Element::Directive(directive) => match directive.as_ref() {
                     Directive::If(directive) => {
-                        self.collect_if_pieces(directive, nested, span, pieces)
+                        self.collect_if_pieces(directive, text, span, pieces)
                     }
                     Directive::For(directive) => {
-                        self.collect_for_pieces(directive, nested, span, pieces)
+                        self.collect_for_pieces(directive, text, span, pieces)
                     }
                 },
             }
@@ -124,30 +118,6 @@ impl Lowering<'_> {
             let span = self.source.span(start..start + line.len());
             start += line.len();
             pieces.push(TemplatePiece::Text(line.replace("$${", "${").replace("%%{", "%{"), span));
-        }
-    }
-
-    fn unescape(&mut self, range: std::ops::Range<usize>, pieces: &mut Vec<TemplatePiece>) {
-        let span = self.source.span(range.clone());
-        let mut quoted = String::from('"');
-        let mut characters = self.source.text()[range].chars();
-        while let Some(c) = characters.next() {
-            match c {
-                '\\' => quoted.extend([c].into_iter().chain(characters.next())),
-                // The parser accepts these two in a directive.
-                '"' => quoted += "\\\"",
-                '\n' => quoted += "\\n",
-                _ => quoted.push(c),
-            }
-        }
-        match parse_expr(&(quoted + "\"")) {
-            Ok(hcl_edit::expr::Expression::String(text)) => {
-                pieces.push(TemplatePiece::Text(text.value().clone(), span))
-            }
-            _ => self.errors.push(
-                Diagnostic::error(&span, "invalid escape in a string")
-                    .hint("write a backslash as `\\\\`".to_owned()),
-            ),
         }
     }
 
