@@ -11,13 +11,10 @@ fn life(manager: Manager) {
     node.compile("resource \"package\" \"needs\" {\n  name = \"needs\"\n}\n", &[]);
     let before = node.filesystem_digest();
     let (plan, provider) = (
-        node.site("plan", &["--detailed-exitcode"]).exits_with(2),
+        node.site("plan", &["--detailed-exitcode", "-v"]).exits_with(2),
         format!("{manager:?}").to_lowercase(),
     );
-    assert!(
-        plan.stdout.contains(&format!("package.needs will be created by {provider}")),
-        "{plan}"
-    );
+    assert!(plan.stdout.contains(&format!(", provider {provider}\n")), "{plan}");
     assert_eq!(node.filesystem_digest(), before, "a plan changes nothing:\n{plan}");
     let _ = node.site("plan", &["--out", "/root/plan"]).success();
     node.machine.write(
