@@ -1,5 +1,5 @@
 //! The program `runtime`: see [`runtime::cli`]. A hidden first argument makes it the helper that
-//! runs one program of the node, that of a throwaway machine, the compiler of one component, the renderer of one template, or
+//! runs one program of the node, that of a throwaway machine, the worker of a foreign module, the renderer of one template, or
 //! the tool that attaches compiled components to the program.
 
 use std::process::ExitCode;
@@ -22,7 +22,7 @@ fn main() -> ExitCode {
     if let Some(code) = runtime_machine::helper(&arguments) {
         return code;
     }
-    if let Some(code) = runtime_engine::compiler(&arguments) {
+    if let Some(code) = runtime_engine::worker(&arguments) {
         return code;
     }
     if let Some(code) = runtime_controller::jinja::renderer(&arguments) {

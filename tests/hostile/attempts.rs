@@ -147,17 +147,25 @@ impl AttackFixture {
         granted: GrantScope,
         deadline: Duration,
     ) -> CallResult {
-        let host = self.host(granted, deadline);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        runtime.block_on(attempt(hostile(), host, place, desired, deadline))
+        run_with(hostile(), self.host(granted, deadline), place, desired, deadline)
     }
 
     /// Like [`run`](Self::run), with another module and without a desired state.
     pub fn run_module(&self, module: &Module, place: &str, deadline: Duration) -> CallResult {
-        let host = self.host(GrantScope::Directory, deadline);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        runtime.block_on(attempt(module, host, place, &Json::Null, deadline))
+        run_with(module, self.host(GrantScope::Directory, deadline), place, &Json::Null, deadline)
     }
+}
+
+/// Calls the function `place` of `module` in a new attempt.
+pub fn run_with(
+    module: &Module,
+    host: HostContext,
+    place: &str,
+    desired: &Json,
+    deadline: Duration,
+) -> CallResult {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(attempt(module, host, place, desired, deadline))
 }
 
 /// Returns a desired state for the guest.

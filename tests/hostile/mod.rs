@@ -19,3 +19,4 @@ mod root;
 mod secrets;
 mod stage;
 mod wit;
+mod workers;

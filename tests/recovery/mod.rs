@@ -18,6 +18,6 @@ mod providers;
 mod root;
 mod secrets;
 mod soak;
-mod support;
+pub mod support;
 mod unrecoverable;
 mod waiting;

@@ -3,5 +3,5 @@
 
 mod commands;
 mod memory;
-mod needles;
-mod refusals;
+pub mod needles;
+pub mod refusals;

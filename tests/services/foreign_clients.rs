@@ -610,7 +610,8 @@ fn slow_expression_of_declared_type_ends_at_its_deadline() {
     site.node
         .machine
         .shell("mkdir /srv/marks; head -c 200000 /dev/zero | tr -c A A > /srv/marks/a");
-    let planned = site.run("plan", &resource("mark", "a", r#"name = "a"; text = "x""#));
+    let attributes = r#"name = "a"; text = "x"; meta { timeout = "5s" }"#;
+    let planned = site.run("plan", &resource("mark", "a", attributes));
     assert_contains(&planned.exits_with(1), "deadline");
 }
 

@@ -22,8 +22,21 @@ const MAX_AGE: Duration = Duration::from_secs(2 * 24 * 3600);
 
 /// Returns the cache directory. Tests can share it, because each file is named by the digest of its
 /// component.
+///
+/// Also lets the engines of this test start workers, which all users of the cache need.
 pub fn directory() -> PathBuf {
+    use_workers();
     create_directory(base_directory().join("cache"))
+}
+
+/// Makes engines start their workers from the program that cargo has built for this test.
+pub fn use_workers() {
+    let test_program = std::env::current_exe().expect("a test knows its own file");
+    // In a machine, the two programs are in one directory.
+    let mut candidates = test_program.ancestors().map(|directory| directory.join("runtime"));
+    if let Some(program) = candidates.find(|candidate| candidate.is_file()) {
+        runtime_engine::use_workers_of(program);
+    }
 }
 
 /// Returns [`directory`], once it has all built-in components.
@@ -34,11 +47,12 @@ pub fn filled_directory() -> PathBuf {
 
 /// Returns an engine that finds the built-in components compiled.
 pub fn engine() -> Engine {
-    let options = EngineOptions {
-        builtins: builtins::ALL,
-        cache: Some(filled_directory()),
-        ..EngineOptions::default()
-    };
+    builtin_engine(filled_directory())
+}
+
+fn builtin_engine(cache: PathBuf) -> Engine {
+    let options =
+        EngineOptions { builtins: builtins::ALL, cache: Some(cache), ..EngineOptions::default() };
     Engine::new(options).expect("the engine starts")
 }
 
@@ -97,10 +111,10 @@ fn ensure_builtins_layer() -> PathBuf {
     let test_program = std::env::current_exe().expect("a test knows its own file");
     once_for_build("layer", &test_program, |layer| {
         let node_cache = create_directory(layer.join("var/cache/runtime"));
-        let engine = plain_engine();
+        let engine = builtin_engine(directory());
         for builtin in builtins::ALL.0 {
             // The interpreter of declared types is compiled, but does not load without a text.
-            let loaded = engine.load_released(builtin.bytes());
+            let loaded = engine.load_builtin(builtin);
             assert!(loaded.is_ok() || Some(builtin) == builtins::ALL.interpreter(), "{loaded:?}");
             link_into(&node_cache, &files_of(builtin));
         }

@@ -23,7 +23,7 @@ use runtime_model::digest::ComponentDigest;
 use wasmtime::Engine;
 use wasmtime::component::Component;
 
-use super::cache::MAX_FILE_BYTES;
+use super::cache::{MAX_FILE_BYTES, deserialize};
 use crate::configuration::configuration;
 
 /// First argument that selects this role. The control character keeps it apart from all commands.
@@ -171,13 +171,6 @@ impl AttachedCode {
 fn read_entry(program: &File, entry: &IndexEntry, bytes: &mut Vec<u8>) -> io::Result<()> {
     bytes.resize(entry.length as usize, 0);
     program.read_exact_at(bytes, entry.offset)
-}
-
-#[expect(unsafe_code, reason = "bytes become machine code: they are part of this very program")]
-fn deserialize(engine: &Engine, code: &[u8]) -> wasmtime::Result<Component> {
-    // SAFETY: `code` was made by `Engine::precompile_component` of this program, and is in the file
-    // that the kernel executes. Whoever can change it can change the program.
-    unsafe { Component::deserialize(engine, code) }
 }
 
 /// Reads the index of a program file of `size` bytes. Fails unless it has `count` entries.

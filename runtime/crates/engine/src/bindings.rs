@@ -9,25 +9,27 @@
 )]
 
 wasmtime::component::bindgen!({
+    inline: "
+        package runtime:engine;
+
+        world all {
+            include runtime:module/full-resource-type@1.0.0;
+            include runtime:module/provider@1.0.0;
+        }
+    ",
     path: "../../../wit",
-    world: "full-resource-type",
+    world: "runtime:engine/all",
     imports: { default: trappable },
     // Required because calls of providers are async. Their bindings are in host-functions.
     require_store_data_send: true,
-    exports: {
-        "runtime:module/lifecycle": async,
-        "runtime:module/records.read": async,
-        "runtime:module/refresh": async,
-        "runtime:module/actions": async,
-        "runtime:module/safety": async,
-        "runtime:module/recovery": async,
-    },
     with: {
         "runtime:host": host_functions::bindings::runtime::host,
     },
 });
 
-use exports::runtime::module::{definition, lifecycle, orders, records, safety, test_view};
+use exports::runtime::module::{
+    definition, lifecycle, options_definition, orders, records, safety, test_view,
+};
 use host_functions::contract::Extensible;
 use runtime::module::{descriptors, types};
 
@@ -37,10 +39,13 @@ host_functions::extensible! {
     descriptors::Attribute {}
     descriptors::Capability { program }
     lifecycle::Needed { requests }
+    options_definition::Description { options, capabilities }
+    options_definition::Semantics {}
 }
 
 impl Extensible for definition::Compiled {}
 impl Extensible for lifecycle::Verification {}
+impl Extensible for options_definition::CompiledOptions {}
 impl Extensible for orders::Edge {}
 impl Extensible for records::RecordedState {}
 impl Extensible for safety::Conflict {}

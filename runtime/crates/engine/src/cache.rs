@@ -46,47 +46,46 @@ impl CodeCache {
         }
     }
 
-    /// Returns the compiled component if the cache has an intact copy.
-    pub(super) fn get(&self, engine: &Engine, digest: ComponentDigest) -> Option<Component> {
-        let bytes = read_checked(&self.path(digest))?;
-        match deserialize(engine, &bytes) {
-            Ok(component) => Some(component),
-            Err(error) => {
-                tracing::warn!(%digest, %error, "ignored an invalid file in the code cache");
-                None
-            }
+    /// Returns the machine code of a component if the cache has an intact copy.
+    pub(super) fn get(&self, digest: ComponentDigest, origin: CodeOrigin) -> Option<Vec<u8>> {
+        read_checked(&self.path(digest, origin))
+    }
+
+    /// Stores machine code. Logs a warning if that fails.
+    pub(super) fn put(&self, digest: ComponentDigest, origin: CodeOrigin, code: &[u8]) {
+        if let Err(reason) = write_checked(&self.path(digest, origin), code) {
+            tracing::warn!(%digest, %reason, "cannot store compiled code in the code cache");
         }
     }
 
-    /// Stores a compiled component. Logs a warning if that fails.
-    pub(super) fn put(&self, digest: ComponentDigest, component: &Component) {
-        let result = component.serialize().map_err(|error| error.to_string());
-        let result = result.and_then(|code| {
-            write_checked(&self.path(digest), &code).map_err(|error| error.to_string())
-        });
-        if let Err(reason) = result {
-            tracing::warn!(%digest, reason, "cannot store compiled code in the code cache");
-        }
-    }
-
-    fn path(&self, digest: ComponentDigest) -> PathBuf {
-        self.directory.join(format!("{}-{}.cwasm", digest.hex(), &self.compatibility[..32]))
+    fn path(&self, digest: ComponentDigest, origin: CodeOrigin) -> PathBuf {
+        let suffix = match origin {
+            CodeOrigin::MainProcess => "",
+            CodeOrigin::Worker => "-worker",
+        };
+        self.directory.join(format!("{}-{}{suffix}.cwasm", digest.hex(), &self.compatibility[..32]))
     }
 }
 
-#[expect(
-    unsafe_code,
-    reason = "the one place where bytes become machine code: they come from a directory that only we can write"
-)]
-fn deserialize(engine: &Engine, bytes: &[u8]) -> wasmtime::Result<Component> {
-    // SAFETY: `bytes` were made by `Component::serialize` of this program. The directory is
-    // checked from `/` down: we own it and no other user can write to it. The digest in the file
-    // is correct, and the file name holds the hash of everything that determines the format.
+/// The process that has compiled a component. Another version of the program can have the same
+/// component built in, and must not take the code of a worker for its own.
+#[derive(Clone, Copy)]
+pub(super) enum CodeOrigin {
+    MainProcess,
+    Worker,
+}
+
+/// Loads machine code. Only a worker may pass code that a worker has compiled.
+#[expect(unsafe_code, reason = "the one place where bytes become machine code")]
+pub(super) fn deserialize(engine: &Engine, bytes: &[u8]) -> wasmtime::Result<Component> {
+    // SAFETY: in the main process, this program has compiled `bytes` from a built-in component. They
+    // come from its own file, or from a directory that no other user can write to. In a worker, they
+    // come from another worker of the same module, and nothing trusts the worker anyway.
     unsafe { Component::deserialize(engine, bytes) }
 }
 
 #[expect(clippy::disallowed_methods, reason = "the code cache reads its own directory")]
-pub(super) fn read_checked(path: &Path) -> Option<Vec<u8>> {
+fn read_checked(path: &Path) -> Option<Vec<u8>> {
     if fs::symlink_metadata(path).ok().filter(fs::Metadata::is_file)?.len() > MAX_FILE_BYTES {
         return None;
     }
@@ -98,7 +97,7 @@ pub(super) fn read_checked(path: &Path) -> Option<Vec<u8>> {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the code cache writes its own directory")]
-pub(super) fn write_checked(path: &Path, code: &[u8]) -> std::io::Result<()> {
+fn write_checked(path: &Path, code: &[u8]) -> std::io::Result<()> {
     let temporary = path.with_extension(format!("{}.tmp", std::process::id()));
     let written = (|| {
         let mut options = fs::OpenOptions::new();

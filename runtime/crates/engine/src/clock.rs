@@ -1,11 +1,11 @@
-//! Deadlines for guest code, based on wasmtime epochs and on timers.
+//! Deadlines for built-in components, based on wasmtime epochs.
 
 use std::time::{Duration, Instant};
 
 use wasmtime::{EngineWeak, Store, UpdateDeadline};
 
 /// Interval at which running guests check the clock.
-pub(super) const TICK_INTERVAL: Duration = Duration::from_millis(10);
+const TICK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Starts the thread that ticks for `engine`. The thread ends when the engine is dropped.
 pub(super) fn start_ticking(engine: EngineWeak) -> std::io::Result<()> {
@@ -30,26 +30,6 @@ pub(super) fn set_deadline<T: 'static>(store: &mut Store<T>, deadline: Instant) 
         })
     });
     store.set_epoch_deadline(1);
-}
-
-/// Ends `call` like an interrupt if its guest still waits at `deadline`. Epochs stop only running
-/// code, and a guest can wait for a timer of WASI.
-///
-/// Our host functions block the thread, so this cannot cancel them halfway. Only the call of a
-/// provider can wait, and that call has an earlier deadline.
-#[cfg(target_os = "linux")]
-pub(super) async fn limit_waiting<R>(
-    deadline: Instant,
-    call: impl Future<Output = wasmtime::Result<R>>,
-) -> wasmtime::Result<R> {
-    let mut call = std::pin::pin!(call);
-    if let Ok(answer) = tokio::time::timeout_at(deadline.into(), &mut call).await {
-        return answer;
-    }
-    // Both timers may have fired since the last poll. One more lets a provider end in order, with
-    // its log and its changes.
-    let answer = tokio::time::timeout(Duration::ZERO, call).await;
-    answer.unwrap_or_else(|_| Err(wasmtime::Trap::Interrupt.into()))
 }
 
 /// Returns the processor time that this thread has used.

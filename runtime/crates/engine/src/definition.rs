@@ -14,7 +14,7 @@ use std::time::Instant;
 
 use host_functions::contract::Extensible;
 use serde_json::Value as Json;
-use wasmtime::Store;
+use wasmtime::component::ComponentNamedList;
 
 pub use self::one_instance::OneInstance;
 pub(crate) use self::peers::PeerQuery;
@@ -22,10 +22,12 @@ pub use self::peers::Peers;
 pub use self::stacks::{map_on_large_stacks, on_large_stack};
 pub(super) use self::state::{DefinitionState, is_identity};
 use super::bindings::exports::runtime::module::definition::DefinitionError as WitError;
-use super::component::{Component, ComponentWorld, ExportedInterface};
+use super::component::{Component, ComponentWorld};
+use super::convert;
 use super::error::{DefinitionError, Fault, GuestCallError};
-use super::limits::HOSTCALL_BYTES;
-use super::{clock, convert, fault};
+use super::instance::GuestInstance;
+use super::worker::TimeLimit;
+use super::worker::protocol::{Export, Value};
 
 /// Memory limit of a definition call, in bytes. It is fixed so that no result depends on the
 /// machine.
@@ -35,9 +37,7 @@ pub const DEFINITION_MEMORY_BYTES: usize = 64 << 20;
 /// with [`DefinitionError::Call`].
 pub struct Session<K: ComponentWorld> {
     pub(super) component: Component<K>,
-    pub(super) store: Store<DefinitionState>,
-    pub(super) instance: wasmtime::component::Instance,
-    pub(super) guest: <K::Definition as ExportedInterface>::Guest,
+    guest: GuestInstance<DefinitionState>,
     /// Function that is being called.
     function: &'static str,
     started: Instant,
@@ -47,42 +47,26 @@ impl<K: ComponentWorld> Component<K> {
     /// Creates an instance whose first call is `function`. Errors name that function.
     pub fn session(&self, function: &'static str) -> Result<Session<K>, GuestCallError> {
         one_instance::drop_idle();
-        let started = Instant::now();
-        let mut store = Store::new(self.wasmtime(), DefinitionState::new());
-        store.limiter(|state| &mut state.limiter);
-        store.set_hostcall_fuel(HOSTCALL_BYTES);
-        clock::limit_processor_time(&mut store, self.definition_deadline(), |data| {
-            data.evaluation_time
-        });
-        match self.instantiate_definition(&mut store) {
-            Ok((instance, guest)) => {
-                Ok(Session { component: self.clone(), store, instance, guest, function, started })
-            }
-            Err(error) => Err(failure(self, function, &store, &error, started)),
-        }
+        let limit = TimeLimit::ProcessorTime(self.definition_deadline());
+        let guest = GuestInstance::new(self.code(), DefinitionState::new(), limit);
+        let mut session =
+            Session { component: self.clone(), guest, function, started: Instant::now() };
+        session.guest.instantiate().map_err(|error| session.failure(&error))?;
+        Ok(session)
     }
-}
-
-fn failure<K: ComponentWorld>(
-    component: &Component<K>,
-    function: &'static str,
-    store: &Store<DefinitionState>,
-    error: &wasmtime::Error,
-    started: Instant,
-) -> GuestCallError {
-    let exceeded = store.data().limiter.exceeded().cloned();
-    let fault = fault::classify(error, exceeded, started, component.definition_deadline());
-    component.call_error(function, fault)
 }
 
 impl<K: ComponentWorld> Session<K> {
     /// Starts a call with a new deadline.
     pub(super) fn begin(&mut self, function: &'static str) {
-        self.store.data_mut().hide_inputs();
+        self.state().hide_inputs();
         self.function = function;
         self.started = Instant::now();
-        let limit = self.component.definition_deadline();
-        clock::limit_processor_time(&mut self.store, limit, |data| data.evaluation_time);
+        self.guest.set_time_limit(TimeLimit::ProcessorTime(self.component.definition_deadline()));
+    }
+
+    pub(super) fn state(&mut self) -> &mut DefinitionState {
+        self.guest.state_mut()
     }
 
     /// Asks the component to describe itself. The inner error says why the host cannot use the
@@ -92,19 +76,27 @@ impl<K: ComponentWorld> Session<K> {
         K::describe(self)
     }
 
-    /// Converts the result of a function that returns no error.
-    pub(super) fn returned<R>(&self, answer: wasmtime::Result<R>) -> Result<R, GuestCallError> {
-        answer.map_err(|error| {
-            failure(&self.component, self.function, &self.store, &error, self.started)
-        })
+    /// Calls a function, and returns its result unchecked.
+    pub(super) fn call<P: Value + ComponentNamedList, R: Value>(
+        &mut self,
+        export: Export<P, R>,
+        arguments: P,
+    ) -> Result<R, GuestCallError> {
+        self.guest.call(export, arguments).map_err(|error| self.failure(&error))
     }
 
-    /// Converts the result of a function that can return an error.
-    pub(super) fn answer<R: Extensible>(
-        &self,
-        answer: wasmtime::Result<Result<R, WitError>>,
+    fn failure(&mut self, error: &wasmtime::Error) -> GuestCallError {
+        let fault = self.guest.classify(error, self.started, self.component.definition_deadline());
+        self.component.call_error(self.function, fault)
+    }
+
+    /// Calls a function that can return an error.
+    pub(super) fn ask<P: Value + ComponentNamedList, R: Value + Extensible>(
+        &mut self,
+        export: Export<P, Result<R, WitError>>,
+        arguments: P,
     ) -> Result<R, DefinitionError> {
-        let answer = self.returned(answer)?;
+        let answer = self.call(export, arguments)?;
         let type_name = self.component.type_name();
         let answer = answer.map_err(|error| convert::definition_error(type_name, error))?;
         answer.check_keys().map_err(DefinitionError::Other)?;

@@ -28,6 +28,16 @@ pub enum EngineError {
         (on Red Hat, `setsebool -P deny_execmem off`); in a unit of systemd, remove `MemoryDenyWriteExecute`"
     )]
     ExecutableMemory,
+    /// No confined worker could be started.
+    #[error(
+        "the module {digest} is not built in, so it may only run in a confined worker process, which needs a kernel \
+         with seccomp filters and a mounted `/proc`"
+    )]
+    Worker {
+        digest: ComponentDigest,
+        #[source]
+        source: std::io::Error,
+    },
     #[error("the module {digest} is not what its author has signed")]
     Signature {
         digest: ComponentDigest,
@@ -109,6 +119,16 @@ pub enum EngineError {
 }
 
 impl EngineError {
+    /// Returns the error for code that cannot be compiled or loaded.
+    pub(super) fn invalid(digest: ComponentDigest, source: wasmtime::Error) -> Self {
+        // wasmtime has no type for this error.
+        if source.chain().any(|cause| cause.to_string().contains("make memory executable")) {
+            Self::ExecutableMemory
+        } else {
+            Self::Invalid { digest, source }
+        }
+    }
+
     /// Returns true if the module may be valid, but is not what its signature says, or may not run here.
     pub fn is_refusal(&self) -> bool {
         matches!(
@@ -117,6 +137,7 @@ impl EngineError {
                 | Self::FalseMetadata { .. }
                 | Self::BuiltinImport { .. }
                 | Self::ExecutableMemory
+                | Self::Worker { .. }
         )
     }
 }

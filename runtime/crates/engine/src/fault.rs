@@ -10,6 +10,13 @@ use super::error::Fault;
 /// Maximum length of the description of a trap or panic, in bytes.
 const MAX_MESSAGE_BYTES: usize = 300;
 
+/// Returns a text of a guest or its worker, escaped and truncated.
+pub(super) fn guest_text(text: &str) -> String {
+    // Escaping makes a text longer, so the first cut only saves memory.
+    let start = &text[..text.ceil_char_boundary(MAX_MESSAGE_BYTES + 1)];
+    truncate(escape(start), MAX_MESSAGE_BYTES)
+}
+
 /// Returns the fault that ended a call. The call began at `started` with a deadline of `limit`.
 /// `exceeded` is the limit that the store recorded.
 pub(super) fn classify(
@@ -23,9 +30,7 @@ pub(super) fn classify(
     }
     if let Some(Panic(message)) = error.downcast_ref() {
         // A guest that was refused memory may panic. The refusal is the cause.
-        return exceeded.unwrap_or_else(|| Fault::Panic {
-            message: truncate(escape(message), MAX_MESSAGE_BYTES),
-        });
+        return exceeded.unwrap_or_else(|| Fault::Panic { message: guest_text(message) });
     }
     let trap = error.downcast_ref::<Trap>();
     if trap == Some(&Trap::Interrupt) || started.elapsed() >= limit && trap.is_none() {
@@ -39,5 +44,5 @@ pub(super) fn classify(
         return fault;
     }
     let message = trap.map_or_else(|| format!("{:#}", error.root_cause()), ToString::to_string);
-    Fault::Trap { message: truncate(escape(&message), MAX_MESSAGE_BYTES) }
+    Fault::Trap { message: guest_text(&message) }
 }

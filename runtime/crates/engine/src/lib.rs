@@ -3,6 +3,8 @@
 //! [`Module`] is the component of a resource type, [`Provider`] that of a provider. Their
 //! definition functions are called directly. On the node, an [`Attempt`] is one instance that
 //! works on one resource. It calls the provider through [`selected_provider`].
+//!
+//! Built-in components run in this process. All others run in worker processes: see `worker`.
 
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only nodes use it"))]
 #![cfg_attr(
@@ -13,6 +15,7 @@
 #[cfg(target_os = "linux")]
 mod attached_code;
 mod bindings;
+mod builtin_code;
 mod cache;
 mod clock;
 mod compiler;
@@ -21,11 +24,12 @@ mod configuration;
 mod contract;
 mod convert;
 pub mod declaration;
-mod declared;
 mod definition;
 mod error;
 mod fault;
 mod footprint;
+mod instance;
+mod interfaces;
 #[cfg(target_os = "linux")]
 mod lifecycle;
 mod limits;
@@ -36,14 +40,12 @@ mod purity;
 mod registration;
 mod resource_type;
 mod start;
-#[cfg(target_os = "linux")]
-mod store;
-mod version;
 mod watch;
+mod worker;
 
 #[cfg(target_os = "linux")]
 pub use attached_code::attach_code;
-pub use compiler::{CompileLimits, Compiler, SubprocessJob, compiler};
+pub use compiler::{CompileLimits, Compiler, SubprocessJob, use_workers_of, worker};
 pub use contract::{
     AssetRequest, ChildBlock, CompiledDeclaration, DerivedEdge, ParameterError, Parameters, Peer,
     RecordedState, RequestedContent, ReviewFacts, TestedState, ValidatedState,

@@ -5,6 +5,7 @@
 
 mod answers;
 mod outcome;
+mod state;
 mod translate;
 
 use std::time::{Duration, Instant};
@@ -19,17 +20,17 @@ use host_functions::HostContext;
 use host_functions::contract::Extensible;
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::ids::ResourceId;
-use wasmtime::Store;
-use wasmtime::component::{Instance, ResourceAny};
+pub(crate) use state::LifecycleState;
+use wasmtime::component::ResourceAny;
 
 use super::bindings::exports::runtime::module::{lifecycle as wit, recovery, safety};
 use super::bindings::runtime::module::types::Footprint;
-use super::clock::{TICK_INTERVAL, limit_waiting};
-use super::component::ExportedInterface;
+use super::convert;
 use super::error::{Fault, GuestCallError};
-use super::resource_type::{Module, OptionalExports};
-use super::store::{LifecycleState, new_store};
-use super::{clock, convert, fault};
+use super::instance::GuestInstance;
+use super::resource_type::Module;
+use super::worker::TimeLimit;
+use super::worker::protocol::{Export, exports};
 
 /// Maximum number of changes or conflicts in one answer.
 const MAX_LIST_ITEMS: usize = 4_096;
@@ -45,9 +46,7 @@ pub fn milliseconds_left(remaining: Duration) -> u64 {
 /// An instance of a component that works on one resource.
 pub struct Attempt {
     module: Module,
-    store: Store<LifecycleState>,
-    instance: Instance,
-    guest: wit::Guest,
+    guest: GuestInstance<LifecycleState>,
     work: Option<ResourceAny>,
     /// True if `work` deletes the object.
     deletes: bool,
@@ -80,41 +79,35 @@ impl Attempt {
         started: Instant,
     ) -> Result<Self, GuestCallError> {
         host.time_limit = limits.deadline;
-        let mut store = new_store(module.wasmtime(), host, limits.memory_bytes);
-        clock::set_deadline(&mut store, started + limits.deadline);
-        match limit_waiting(started + limits.deadline, module.instantiate(&mut store)).await {
-            Ok((instance, guest)) => {
-                let module = module.clone();
-                Ok(Self {
-                    module,
-                    store,
-                    instance,
-                    guest,
-                    work: None,
-                    deletes: false,
-                    started,
-                    limit: limits.deadline,
-                    last_remaining_ms: 0,
-                    has_failed: false,
-                })
-            }
-            Err(error) => {
-                let exceeded = store.data().exceeded();
-                let fault = fault::classify(&error, exceeded, started, limits.deadline);
-                Err(module.call_error("instantiate", fault))
-            }
+        let state = LifecycleState::new(host, limits.memory_bytes);
+        let deadline = TimeLimit::Deadline(started + limits.deadline);
+        let mut guest = GuestInstance::new(module.code(), state, deadline);
+        if let Err(error) = guest.instantiate().await {
+            let fault = guest.classify(&error, started, limits.deadline);
+            return Err(module.call_error("instantiate", fault));
         }
+
+        Ok(Self {
+            module: module.clone(),
+            guest,
+            work: None,
+            deletes: false,
+            started,
+            limit: limits.deadline,
+            last_remaining_ms: 0,
+            has_failed: false,
+        })
     }
 
     /// Returns the host's state: audit trail, log, denials and text differences.
     pub fn host(&mut self) -> &mut HostContext {
-        self.store.data_mut().host_mut()
+        self.guest.host()
     }
 
     /// Returns the memory of the instance, in bytes. Memories never shrink, so this is also the
     /// peak.
     pub fn memory_used(&self) -> usize {
-        self.store.data().memory_used()
+        self.guest.state().limiter.memory_used()
     }
 
     /// Returns the remaining time in the context of the last call, in milliseconds.
@@ -132,12 +125,10 @@ impl Attempt {
     pub async fn capabilities(&mut self) -> Result<Vec<String>, AttemptError> {
         const FUNCTION: &str = "capabilities";
         self.prepare(FUNCTION, Phase::Inspect, None, &LifecycleContext::default())?;
-        if self.module.optional_exports().safety.is_none() {
+        if !self.module.interfaces().exports(exports::safety::CAPABILITIES) {
             return Ok(Vec::new());
         }
-        let guest = self.optional(FUNCTION, |exports| &exports.safety)?;
-        let answer =
-            limit_waiting(self.end_of_waiting(), guest.call_capabilities(&mut self.store)).await;
+        let answer = self.guest.call(exports::safety::CAPABILITIES, ()).await;
         let offered = self.convert_answer(FUNCTION, answer.map(Ok))?;
         self.check_count(FUNCTION, "capabilities", offered.len())?;
         Ok(offered.iter().map(|word| convert::message(word)).collect())
@@ -151,12 +142,8 @@ impl Attempt {
     ) -> Result<NodeFootprint, AttemptError> {
         const FUNCTION: &str = "inspect-safety";
         let (desired, context) = self.prepare(FUNCTION, Phase::Inspect, Some(desired), reason)?;
-        let guest = self.optional(FUNCTION, |exports| &exports.safety)?;
-        let answer = limit_waiting(
-            self.end_of_waiting(),
-            guest.call_inspect_safety(&mut self.store, &desired, &context),
-        )
-        .await;
+        self.require(FUNCTION, exports::safety::INSPECT_SAFETY)?;
+        let answer = self.guest.call(exports::safety::INSPECT_SAFETY, (desired, context)).await;
         let safety = self.convert_answer(FUNCTION, answer)?;
         let safety::Safety { claims, affected_paths } = safety;
         let claims = convert::footprint(
@@ -192,16 +179,10 @@ impl Attempt {
         answer
     }
 
-    /// Returns a time just after the deadline. A waiting provider then ends first, so that the error
-    /// names the provider.
-    fn end_of_waiting(&self) -> Instant {
-        self.started + self.limit + TICK_INTERVAL
-    }
-
     fn set_deadline(&mut self, started: Instant, limit: Duration) {
         self.started = started;
         self.limit = limit;
-        clock::set_deadline(&mut self.store, started + limit);
+        self.guest.set_time_limit(TimeLimit::Deadline(started + limit));
         self.host().set_deadline(started + limit);
     }
 
@@ -219,12 +200,9 @@ impl Attempt {
                 desired: desired.text().to_owned(),
             });
         }
-        let guest = self.optional(FUNCTION, |exports| &exports.safety)?;
-        let answer = limit_waiting(
-            self.end_of_waiting(),
-            guest.call_composition_conflicts(&mut self.store, &declared, &context),
-        )
-        .await;
+        self.require(FUNCTION, exports::safety::COMPOSITION_CONFLICTS)?;
+        let answer =
+            self.guest.call(exports::safety::COMPOSITION_CONFLICTS, (declared, context)).await;
         let conflicts = self.convert_answer(FUNCTION, answer)?;
         let conflicts: Result<Vec<CompositionConflict>, String> =
             conflicts.into_iter().take(MAX_LIST_ITEMS).map(translate::conflict).collect();
@@ -239,11 +217,7 @@ impl Attempt {
     ) -> Result<CheckResult, AttemptError> {
         const FUNCTION: &str = "check";
         let (desired, context) = self.prepare(FUNCTION, Phase::Check, Some(desired), reason)?;
-        let answer = limit_waiting(
-            self.end_of_waiting(),
-            self.guest.call_check(&mut self.store, &desired, &context),
-        )
-        .await;
+        let answer = self.guest.call(exports::lifecycle::CHECK, (desired, context)).await;
         let answer = self.convert_answer(FUNCTION, answer)?;
         let exposed_secret = self.host().exposed_secret.take();
         match answer {
@@ -305,11 +279,7 @@ impl Attempt {
         const FUNCTION: &str = "work.apply";
         let work = self.work(FUNCTION)?;
         let (_, context) = self.prepare(FUNCTION, Phase::Apply, None, reason)?;
-        let answer = limit_waiting(
-            self.end_of_waiting(),
-            self.guest.work().call_apply(&mut self.store, work, &context),
-        )
-        .await;
+        let answer = self.guest.call(exports::lifecycle::APPLY, (work, context)).await;
         let outcome = self.convert_answer(FUNCTION, answer)?;
         let requires_outputs = !self.deletes;
         self.outcome(FUNCTION, outcome, requires_outputs)
@@ -323,11 +293,7 @@ impl Attempt {
         const FUNCTION: &str = "work.verify";
         let work = self.work(FUNCTION)?;
         let (_, context) = self.prepare(FUNCTION, Phase::Verify, None, reason)?;
-        let answer = limit_waiting(
-            self.end_of_waiting(),
-            self.guest.work().call_verify(&mut self.store, work, &context),
-        )
-        .await;
+        let answer = self.guest.call(exports::lifecycle::VERIFY, (work, context)).await;
         match self.convert_answer(FUNCTION, answer)? {
             wit::Verification::Converged(observed) => {
                 Ok(Verification::Converged(self.observed_state(FUNCTION, observed)?))
@@ -351,12 +317,11 @@ impl Attempt {
             staging_name: operation.staging_name.clone(),
             reason: translate::operation_reason(operation.reason),
         };
-        let guest = self.optional(FUNCTION, |exports| &exports.recovery)?;
-        let answer = limit_waiting(
-            self.end_of_waiting(),
-            guest.call_recover_interrupted(&mut self.store, &desired, &operation, &context),
-        )
-        .await;
+        self.require(FUNCTION, exports::recovery::RECOVER_INTERRUPTED)?;
+        let answer = self
+            .guest
+            .call(exports::recovery::RECOVER_INTERRUPTED, (desired, operation, context))
+            .await;
         self.convert_answer(FUNCTION, answer)
     }
 
@@ -371,12 +336,8 @@ impl Attempt {
     ) -> Result<ApplyOutcome, AttemptError> {
         const FUNCTION: &str = "refresh";
         let (desired, context) = self.prepare(FUNCTION, Phase::Apply, Some(desired), reason)?;
-        let guest = self.optional(FUNCTION, |exports| &exports.refresh)?;
-        let answer = limit_waiting(
-            self.end_of_waiting(),
-            guest.call_refresh(&mut self.store, &desired, &context),
-        )
-        .await;
+        self.require(FUNCTION, exports::refresh::REFRESH)?;
+        let answer = self.guest.call(exports::refresh::REFRESH, (desired, context)).await;
         let outcome = self.convert_answer(FUNCTION, answer)?;
         self.outcome(FUNCTION, outcome, false)
     }
@@ -390,12 +351,9 @@ impl Attempt {
     ) -> Result<ApplyOutcome, AttemptError> {
         const FUNCTION: &str = "perform";
         let (desired, context) = self.prepare(FUNCTION, Phase::Perform, Some(desired), reason)?;
-        let guest = self.optional(FUNCTION, |exports| &exports.actions)?;
-        let answer = limit_waiting(
-            self.end_of_waiting(),
-            guest.call_perform(&mut self.store, action, &desired, &context),
-        )
-        .await;
+        self.require(FUNCTION, exports::actions::PERFORM)?;
+        let answer =
+            self.guest.call(exports::actions::PERFORM, (action.to_owned(), desired, context)).await;
         let outcome = self.convert_answer(FUNCTION, answer)?;
         self.outcome(FUNCTION, wit::Outcome { outputs: None, ..outcome }, false)
     }
@@ -410,12 +368,8 @@ impl Attempt {
             self.prepare(FUNCTION, Phase::Check, None, &LifecycleContext::default())?;
         let prior = translate::prior(prior)
             .map_err(|message| self.contract_violation(FUNCTION, message))?;
-        let guest = self.optional(FUNCTION, |exports| &exports.records)?;
-        let answer = limit_waiting(
-            self.end_of_waiting(),
-            guest.call_read(&mut self.store, &prior, &context),
-        )
-        .await;
+        self.require(FUNCTION, exports::records::READ)?;
+        let answer = self.guest.call(exports::records::READ, (prior, context)).await;
         let outputs = self.convert_answer(FUNCTION, answer)?;
         Ok(self.outputs(FUNCTION, outputs)?)
     }
@@ -424,31 +378,19 @@ impl Attempt {
     pub async fn discover(&mut self, name: Option<&str>) -> Result<String, GuestCallError> {
         const FUNCTION: &str = "discover";
         self.host().set_phase(Phase::Display);
-        let answer = limit_waiting(self.end_of_waiting(), async {
-            let function = self.instance.get_typed_func(&mut self.store, FUNCTION)?;
-            function.call_async(&mut self.store, (name,)).await
-        })
-        .await;
-        let (answer,): (Result<String, String>,) = answer.map_err(|error| {
-            let exceeded = self.store.data().exceeded();
-            self.module
-                .call_error(FUNCTION, fault::classify(&error, exceeded, self.started, self.limit))
+        let answer = self.guest.discover(name).await.map_err(|error| {
+            self.module.call_error(FUNCTION, self.guest.classify(&error, self.started, self.limit))
         })?;
         answer.map_err(|message| self.contract_violation(FUNCTION, message))
     }
 
-    /// Returns the optional interface that has `function`. Without it, the function is unsupported.
-    fn optional<I: ExportedInterface>(
-        &mut self,
-        function: &'static str,
-        select: fn(&OptionalExports) -> &Option<I>,
-    ) -> Result<I::Guest, AttemptError> {
-        let Some(indices) = select(self.module.optional_exports()) else {
-            let message = format!("`{}` does not export `{function}`", self.module.type_name());
-            return Err(LifecycleError::unsupported(message).into());
-        };
-        let guest = indices.load(&mut self.store, &self.instance);
-        guest.map_err(|error| self.contract_violation(function, error.to_string()).into())
+    /// Fails as unsupported unless the module exports the optional interface with this function.
+    fn require<P, R>(&self, function: &str, export: Export<P, R>) -> Result<(), AttemptError> {
+        if self.module.interfaces().exports(export) {
+            return Ok(());
+        }
+        let message = format!("`{}` does not export `{function}`", self.module.type_name());
+        Err(LifecycleError::unsupported(message).into())
     }
 
     fn work(&self, function: &'static str) -> Result<ResourceAny, GuestCallError> {
@@ -490,28 +432,41 @@ impl Attempt {
             Ok(Ok(answer)) if let Err(message) = answer.check_keys() => {
                 Err(self.contract_violation(function, message).into())
             }
-            Ok(answer) => answer.map_err(translate::lifecycle_error).map_err(|mut error| {
-                if self.host().has_read_secret() {
-                    let of_host = self.host().last_error.take().filter(|last| error.diagnostic.message.contains(last));
-                    let attribute = if of_host.is_none() && self.host().adds_secret {error.diagnostic.attribute.as_ref()} else { None };
-                    let hint = attribute
-                        .map(|name| format!("it is about `{name}`: the reference of the type says what its values may contain"));
-                    let message = of_host.unwrap_or_else(|| host_functions::log::WITHHELD_MESSAGE.to_owned());
-                    error.diagnostic.message = message;
-error.diagnostic.hint = hint;
-                }
-                error.into()
-            }),
+            Ok(Ok(answer)) => Ok(answer),
+            Ok(Err(error)) => Err(self.without_secrets(translate::lifecycle_error(error)).into()),
             Err(error) => {
                 self.has_failed = true;
                 if let Some(of_provider) = error.downcast_ref::<GuestCallError>() {
                     return Err(of_provider.clone().into());
                 }
-                let exceeded = self.store.data().exceeded();
-                let fault = fault::classify(&error, exceeded, self.started, self.limit);
+                let fault = self.guest.classify(&error, self.started, self.limit);
                 Err(self.module.call_error(function, fault).into())
             }
         }
+    }
+
+    /// Withholds the module's own words from an error, if the module has read a secret.
+    fn without_secrets(&mut self, mut error: LifecycleError) -> LifecycleError {
+        let host = self.host();
+        if !host.has_read_secret() {
+            return error;
+        }
+
+        let diagnostic = &mut error.diagnostic;
+        let of_host = host.last_error.take().filter(|last| diagnostic.message.contains(last));
+        let attribute = if of_host.is_none() && host.adds_secret {
+            diagnostic.attribute.as_ref()
+        } else {
+            None
+        };
+        diagnostic.hint = attribute.map(|name| {
+            format!(
+                "it is about `{name}`: the reference of the type says what its values may contain"
+            )
+        });
+        diagnostic.message =
+            of_host.unwrap_or_else(|| host_functions::log::WITHHELD_MESSAGE.to_owned());
+        error
     }
 
     /// Ends the attempt like a trap, because an answer violates the contract.

@@ -4,7 +4,7 @@
 //! definition call: a guest that continued without the memory would return a result that depends
 //! on the limit.
 
-use wasmtime::ResourceLimiter;
+use wasmtime::{ResourceLimiter, Store};
 
 use super::error::Fault;
 
@@ -22,13 +22,35 @@ pub(super) const MAX_CORE_INSTANCES: usize = 64;
 /// Maximum size of the values that the host allocates for one call, in bytes.
 pub(super) const HOSTCALL_BYTES: usize = 16 << 20;
 
+/// Maximum number of handles that a component can hold.
+pub(super) const MAX_HANDLES: usize = 1_000;
+
+/// Limits what the guest of `store` can make the host allocate in calls.
+pub(super) fn limit_calls<T>(store: &mut Store<T>) {
+    store.set_hostcall_fuel(HOSTCALL_BYTES);
+    store.set_max_component_handles(MAX_HANDLES);
+}
+
+/// A limit that has refused a request of the guest.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Exceeded {
+    Memory,
+    Table,
+}
+
+/// The state of a worker's [`Limiter`], which the worker sends with each message.
+pub(crate) struct Usage {
+    pub(crate) memory: usize,
+    pub(crate) exceeded: Option<Exceeded>,
+}
+
 /// Tracks the usage of a store and refuses growth beyond its limits.
-pub(super) struct Limiter {
+pub(crate) struct Limiter {
     memory_limit: usize,
     memory: usize,
     table: usize,
     ends_call: bool,
-    exceeded: Option<Fault>,
+    exceeded: Option<Exceeded>,
 }
 
 impl Limiter {
@@ -44,8 +66,18 @@ impl Limiter {
     }
 
     /// Returns the exceeded limit, if any.
-    pub(super) fn exceeded(&self) -> Option<&Fault> {
-        self.exceeded.as_ref()
+    pub(super) fn exceeded(&self) -> Option<Fault> {
+        self.exceeded.map(|exceeded| self.fault(exceeded))
+    }
+
+    pub(super) fn usage(&self) -> Usage {
+        Usage { memory: self.memory, exceeded: self.exceeded }
+    }
+
+    /// Takes over what a worker has reported. It only serves reports, so a lie gains nothing.
+    pub(super) fn record(&mut self, usage: Usage) {
+        self.memory = usage.memory.min(self.memory_limit);
+        self.exceeded = usage.exceeded;
     }
 
     /// Returns the size of all memories, in bytes. Memories never shrink, so this is also the
@@ -54,9 +86,16 @@ impl Limiter {
         self.memory
     }
 
-    fn refuse(&mut self, fault: Fault) -> wasmtime::Result<bool> {
-        self.exceeded = Some(fault.clone());
-        if self.ends_call { Err(wasmtime::Error::new(fault)) } else { Ok(false) }
+    fn fault(&self, exceeded: Exceeded) -> Fault {
+        match exceeded {
+            Exceeded::Memory => Fault::Memory { limit: self.memory_limit },
+            Exceeded::Table => Fault::Table { limit: MAX_TABLE_ELEMENTS },
+        }
+    }
+
+    fn refuse(&mut self, exceeded: Exceeded) -> wasmtime::Result<bool> {
+        self.exceeded = Some(exceeded);
+        if self.ends_call { Err(self.fault(exceeded).into()) } else { Ok(false) }
     }
 }
 
@@ -69,7 +108,7 @@ impl ResourceLimiter for Limiter {
     ) -> wasmtime::Result<bool> {
         let total = self.memory.saturating_add(desired.saturating_sub(current));
         if total > self.memory_limit {
-            return self.refuse(Fault::Memory { limit: self.memory_limit });
+            return self.refuse(Exceeded::Memory);
         }
         self.memory = total;
         Ok(true)
@@ -83,7 +122,7 @@ impl ResourceLimiter for Limiter {
     ) -> wasmtime::Result<bool> {
         let total = self.table.saturating_add(desired.saturating_sub(current));
         if total > MAX_TABLE_ELEMENTS {
-            return self.refuse(Fault::Table { limit: MAX_TABLE_ELEMENTS });
+            return self.refuse(Exceeded::Table);
         }
         self.table = total;
         Ok(true)
@@ -115,7 +154,7 @@ mod tests {
         let mut limiter = Limiter::lenient(100);
         assert!(limiter.memory_growing(0, 60, None).unwrap());
         assert!(!limiter.memory_growing(0, 60, None).unwrap(), "a second memory shares the budget");
-        assert_eq!(limiter.exceeded(), Some(&Fault::Memory { limit: 100 }));
+        assert_eq!(limiter.exceeded(), Some(Fault::Memory { limit: 100 }));
         assert_eq!(limiter.memory_used(), 60, "what was refused is not used");
         assert!(limiter.memory_growing(60, 100, None).unwrap());
         assert_eq!(limiter.memory_used(), 100);

@@ -2,8 +2,6 @@
 
 use std::sync::{Arc, PoisonError};
 
-use host_access::text::escape;
-use runtime_language::declared_type::DeclaredType;
 use runtime_model::builtins::Builtin;
 use runtime_model::description::declared_text;
 use runtime_model::digest::ComponentDigest;
@@ -12,36 +10,22 @@ use wasmtime::component::Component;
 
 #[cfg(target_os = "linux")]
 use super::attached_code;
-use super::component::get_or_try_init;
-use super::definition::on_large_stack;
+use super::builtin_code::BuiltinCode;
+use super::cache::{self, CodeOrigin};
 use super::error::EngineError;
+use super::instance::Code;
 use super::limits::MAX_COMPONENT_BYTES;
 use super::provider::Provider;
 use super::resource_type::Module;
 use super::start::Engine;
-use super::version;
-
-/// Namespaces from which a component may import. Toolchains add WASI imports even if a module does
-/// not use them.
-const KNOWN_NAMESPACES: [&str; 8] = [
-    "runtime:module/",
-    "runtime:host/",
-    "runtime:unstable/",
-    "wasi:cli/",
-    "wasi:clocks/",
-    "wasi:filesystem/",
-    "wasi:io/",
-    "wasi:random/",
-];
+use super::worker::ForeignCode;
+use super::worker::protocol::WorkerProgram;
 
 /// Interfaces of `runtime:unstable` that no foreign module may import.
 const BUILTIN_INTERFACES: [&str; 3] = ["archives", "containers", "user-units"];
 
 /// Decides about a foreign module before it is loaded. It gets the name and the bytes, and returns the reason for a refusal.
 pub type ModuleFilter = Arc<dyn Fn(&str, &[u8]) -> Result<(), String> + Send + Sync>;
-
-/// Export that only providers have.
-const PROVIDER_EXPORT: &str = "runtime:module/provider-lifecycle";
 
 #[derive(Debug, Clone)]
 pub enum LoadedComponent {
@@ -73,11 +57,11 @@ impl LoadedComponent {
     }
 
     fn refuse_builtin_imports(&self) -> Result<(), EngineError> {
-        let imports = match self {
-            Self::Type(module) => module.unstable_imports(),
-            Self::Provider(provider) => provider.unstable_imports(),
+        let interfaces = match self {
+            Self::Type(module) => module.interfaces(),
+            Self::Provider(provider) => provider.interfaces(),
         };
-        match BUILTIN_INTERFACES.into_iter().find(|name| imports.iter().any(|own| own == name)) {
+        match interfaces.unstable_imports().find(|name| BUILTIN_INTERFACES.contains(name)) {
             Some(interface) => Err(EngineError::BuiltinImport { name: self.name(), interface }),
             None => Ok(()),
         }
@@ -129,7 +113,11 @@ impl Engine {
 
     /// Loads a built-in component. Reads its bytes only if it has to be compiled.
     pub fn load_builtin(&self, builtin: &Builtin) -> Result<LoadedComponent, EngineError> {
-        self.load_once(builtin.digest, || self.link(builtin.digest, &self.builtin_code(builtin)?))
+        self.load_once(builtin.digest, || {
+            let code =
+                BuiltinCode::link(&self.linkers, builtin.digest, &self.builtin_code(builtin)?)?;
+            self.describe(builtin.digest, Code::Builtin(Arc::new(code)), false)
+        })
     }
 
     /// Drops the foreign modules, so that a process with a long life does not collect each version.
@@ -160,103 +148,104 @@ impl Engine {
     ) -> Result<LoadedComponent, EngineError> {
         let metadata = ModuleMetadata::verified(bytes)
             .map_err(|source| EngineError::Signature { digest, source })?;
-        let loaded = match declared_text(bytes) {
-            Some(text) => LoadedComponent::Type(self.load_declared(digest, text)?),
-            None => self.link(digest, &self.foreign_code(digest, bytes)?)?,
-        };
+        let declared = declared_text(bytes);
+        if declared.is_none() {
+            // These checks come first, so that no cache can bypass them.
+            check_size_and_kind(digest, bytes)?;
+        }
+
+        let executable = self.compiler.program(digest)?.clone();
+        let code = ForeignCode::load(&self.wasmtime, executable, digest, || {
+            let code = match declared {
+                Some(_) => self.interpreter_code()?,
+                None => self.foreign_code(digest, bytes)?,
+            };
+            Ok(WorkerProgram { code, declared: declared.map(str::to_owned) })
+        })?;
+
+        let loaded = self.describe(digest, Code::Foreign(Arc::new(code)), declared.is_some())?;
         metadata.map_or(Ok(()), |metadata| loaded.check(&metadata))?;
         Ok(loaded)
     }
 
-    fn link(
+    fn describe(
         &self,
         digest: ComponentDigest,
-        code: &Component,
+        code: Code,
+        is_declared: bool,
     ) -> Result<LoadedComponent, EngineError> {
-        check_imports(code, digest)?;
-        version::check(code, digest)?;
-        Ok(if version::has_export(code, PROVIDER_EXPORT) {
-            LoadedComponent::Provider(Provider::load(self, digest, code, None)?)
+        Ok(if code.interfaces().is_provider() && !is_declared {
+            LoadedComponent::Provider(Provider::load(self, digest, code, false)?)
         } else {
-            LoadedComponent::Type(Module::load(self, digest, code, None)?)
+            LoadedComponent::Type(Module::load(self, digest, code, is_declared)?)
         })
-    }
-
-    fn load_declared(&self, digest: ComponentDigest, text: &str) -> Result<Module, EngineError> {
-        let declared = on_large_stack(|| DeclaredType::parse("the type", text));
-        let declared =
-            Arc::new(declared.map_err(|errors| EngineError::Declared(errors.to_string()))?);
-        let missing = || EngineError::Declared("this program has no interpreter".to_owned());
-        let interpreter = self.builtins().interpreter().ok_or_else(missing)?;
-        let code = get_or_try_init(&self.interpreter, || self.builtin_code(interpreter))?;
-        Module::load(self, digest, code, Some(&declared))
     }
 
     pub(super) fn is_builtin(&self, digest: ComponentDigest) -> bool {
         self.builtins().with_digest(&digest).is_some()
     }
 
+    /// Returns the code that all declared types share. It never comes from a worker.
+    fn interpreter_code(&self) -> Result<Vec<u8>, EngineError> {
+        let missing = || EngineError::Declared("this program has no interpreter".to_owned());
+        let interpreter = self.builtins().interpreter().ok_or_else(missing)?;
+        self.builtin_code(interpreter)?.serialize().map_err(EngineError::Start)
+    }
+
+    /// Returns the code from this program's file or from the cache, or else compiles it.
     fn builtin_code(&self, builtin: &Builtin) -> Result<Component, EngineError> {
+        let digest = builtin.digest;
         if builtin.is_left_out() {
             return Err(EngineError::LeftOut { name: builtin.name });
         }
         #[cfg(target_os = "linux")]
-        if let Some(code) = attached_code::load(&self.wasmtime, self.builtins(), builtin.digest) {
+        if let Some(code) = attached_code::load(&self.wasmtime, self.builtins(), digest) {
             return Ok(code);
         }
-        self.cached_code(builtin.digest, || builtin.bytes())
-    }
 
-    fn foreign_code(
-        &self,
-        digest: ComponentDigest,
-        bytes: &[u8],
-    ) -> Result<Component, EngineError> {
-        if bytes.len() > MAX_COMPONENT_BYTES {
-            return Err(EngineError::TooLarge {
-                digest,
-                size: bytes.len(),
-                cap: MAX_COMPONENT_BYTES,
-            });
+        let cached =
+            self.cache.as_ref().and_then(|cache| cache.get(digest, CodeOrigin::MainProcess));
+        match cached.map(|code| cache::deserialize(&self.wasmtime, &code)) {
+            Some(Ok(component)) => return Ok(component),
+            Some(Err(error)) => {
+                tracing::warn!(%digest, %error, "ignored an invalid file in the code cache");
+            }
+            None => {}
         }
-        if wasmtime::Engine::detect_precompiled(bytes).is_some() {
-            return Err(EngineError::Precompiled { digest });
-        }
-        // The checks above come first, so that no cache can bypass them.
-        self.cached_code(digest, || bytes)
-    }
 
-    /// Returns the code from the cache, or else compiles the component and stores its code.
-    fn cached_code<'b>(
-        &self,
-        digest: ComponentDigest,
-        read: impl FnOnce() -> &'b [u8],
-    ) -> Result<Component, EngineError> {
-        if let Some(component) =
-            self.cache.as_ref().and_then(|cache| cache.get(&self.wasmtime, digest))
-        {
-            return Ok(component);
-        }
-        let component =
-            self.compiler.compile(&self.wasmtime, digest, read(), self.is_builtin(digest))?;
+        let component = Component::from_binary(&self.wasmtime, builtin.bytes())
+            .map_err(|source| EngineError::invalid(digest, source))?;
         if let Some(cache) = &self.cache {
-            cache.put(digest, &component);
+            let code = component.serialize().map_err(EngineError::Start)?;
+            cache.put(digest, CodeOrigin::MainProcess, &code);
         }
         Ok(component)
     }
+
+    /// Returns the code from the cache, or else has a worker compile it.
+    fn foreign_code(&self, digest: ComponentDigest, bytes: &[u8]) -> Result<Vec<u8>, EngineError> {
+        let cache = self.cache.as_ref();
+        if let Some(code) = cache.and_then(|cache| cache.get(digest, CodeOrigin::Worker)) {
+            return Ok(code);
+        }
+
+        let code = self.compiler.compile(digest, bytes)?;
+        if let Some(cache) = cache {
+            cache.put(digest, CodeOrigin::Worker, &code);
+        }
+        Ok(code)
+    }
 }
 
-/// Rejects imports from unknown namespaces, before the component is linked.
-fn check_imports(component: &Component, digest: ComponentDigest) -> Result<(), EngineError> {
-    let ty = component.component_type();
-    let engine = component.engine();
-    let unknown = ty
-        .imports(engine)
-        .find(|(name, _)| !KNOWN_NAMESPACES.iter().any(|known| name.starts_with(known)));
-    match unknown {
-        Some((name, _)) => Err(EngineError::UnknownImport { digest, import: escape(name) }),
-        None => Ok(()),
+fn check_size_and_kind(digest: ComponentDigest, bytes: &[u8]) -> Result<(), EngineError> {
+    if bytes.len() > MAX_COMPONENT_BYTES {
+        return Err(EngineError::TooLarge { digest, size: bytes.len(), cap: MAX_COMPONENT_BYTES });
     }
+    // wasmtime's own test would parse the file.
+    if bytes.starts_with(b"\x7fELF") {
+        return Err(EngineError::Precompiled { digest });
+    }
+    Ok(())
 }
 
 #[cfg(test)]

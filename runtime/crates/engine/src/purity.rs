@@ -1,15 +1,10 @@
 //! Makes imports that are not linked trap, with an error that names them (I4).
 
-use host_access::text::{escape, truncate};
-use host_functions::log::{MAX_MESSAGE_BYTES, Panic};
 use wasmtime::component::types::ComponentItem;
-use wasmtime::component::{Component, Linker, ResourceType, Val};
+use wasmtime::component::{Component, Linker, ResourceType};
 
 use super::error::Fault;
-use super::version::unversioned;
-
-/// The only interface that definitions may call besides those that are linked.
-const LOG: &str = "runtime:host/log";
+use super::interfaces::unversioned;
 
 /// Placeholder for resources of interfaces that are not linked.
 struct UnlinkedResource;
@@ -34,25 +29,6 @@ pub(super) fn trap_other_imports<T: 'static>(
                 let mut interface = linker.instance(name)?;
                 for (item, export) in instance.exports(&engine) {
                     match export.ty {
-                        ComponentItem::ComponentFunc(_)
-                            if (unversioned(name), item) == (LOG, "write") =>
-                        {
-                            interface.func_new(item, |_, _, arguments, _| {
-                                if let [_, Val::String(message)] = arguments {
-                                    let text = || escape(&truncate(message, MAX_MESSAGE_BYTES));
-                                    tracing::debug!(target: "guest", "{}", text());
-                                }
-                                Ok(())
-                            })?;
-                        }
-                        ComponentItem::ComponentFunc(_)
-                            if (unversioned(name), item) == (LOG, "panic") =>
-                        {
-                            interface.func_new(item, |_, _, arguments, _| match arguments {
-                                [Val::String(message)] => Err(Panic(message.clone()).into()),
-                                _ => Err(wasmtime::Error::msg("a panic without a message")),
-                            })?;
-                        }
                         ComponentItem::ComponentFunc(_) => {
                             let fault = Fault::Impure { import: format!("{name}#{item}") };
                             interface.func_new(item, move |_, _, _, _| {

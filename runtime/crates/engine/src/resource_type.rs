@@ -8,19 +8,19 @@ use runtime_model::catalog::Footprint;
 use runtime_model::description::Description;
 use runtime_model::ids::{ResourceId, TypeName};
 use serde_json::Value as Json;
-use wasmtime::component::InstancePre;
 
-use super::bindings::exports::runtime::module::{
-    actions, content, definition, exports, lifecycle, orders, records, recovery, refresh, removal,
-    safety, test_view,
-};
-use super::component::{Component, ComponentWorld, ExportedInterface, interface};
+use super::bindings::exports::runtime::module::lifecycle;
+use super::component::{Component, ComponentWorld};
 use super::contract::{
     CompiledDeclaration, DerivedEdge, Parameters, RecordedState, TestedState, ValidatedState,
 };
 use super::definition::{OneInstance, Peers, Session, is_identity};
 use super::error::{DefinitionError, GuestCallError};
-use super::{convert, registration, version};
+use super::worker::protocol::Export;
+use super::worker::protocol::exports::{
+    content, definition, exports, orders, records, removal, test_view,
+};
+use super::{convert, registration};
 
 pub type Module = Component<ResourceTypeWorld>;
 
@@ -30,62 +30,8 @@ pub type TypeSession = Session<ResourceTypeWorld>;
 /// The world `resource-type` of `wit/`.
 pub enum ResourceTypeWorld {}
 
-interface!(definition);
-interface!(lifecycle);
-
-/// Declares the optional interfaces, each with its name in the contract.
-macro_rules! optional_exports {
-    ($($interface:ident $name:literal)*) => {
-        $(interface!($interface);)*
-
-        /// The optional interfaces that a resource type exports.
-        pub struct OptionalExports {
-            $(pub(super) $interface: Option<$interface::GuestIndices>,)*
-        }
-
-        impl OptionalExports {
-            fn find<T>(instance: &InstancePre<T>) -> wasmtime::Result<Self> {
-                let has = |name: &str| {
-                    version::has_export(instance.component(), &format!("runtime:module/{name}"))
-                };
-                Ok(Self {
-                    $($interface: has($name).then(|| ExportedInterface::find(instance)).transpose()?,)*
-                })
-            }
-
-            /// Fails if a function of these interfaces has another signature than in the contract.
-            fn check(&self, session: &mut TypeSession) -> wasmtime::Result<()> {
-                $(if let Some(indices) = &self.$interface {
-                    indices.load(&mut session.store, &session.instance)?;
-                })*
-                Ok(())
-            }
-        }
-    };
-}
-
-optional_exports! {
-    content "content"
-    orders "orders"
-    exports "exports"
-    test_view "test-view"
-    records "records"
-    removal "removal"
-    refresh "refresh"
-    actions "actions"
-    safety "safety"
-    recovery "recovery"
-}
-
 impl ComponentWorld for ResourceTypeWorld {
     type Description = Description;
-    type Definition = definition::GuestIndices;
-    type Lifecycle = lifecycle::GuestIndices;
-    type Optional = OptionalExports;
-
-    fn find_optional<T>(instance: &InstancePre<T>) -> wasmtime::Result<OptionalExports> {
-        OptionalExports::find(instance)
-    }
 
     fn type_name(description: &Description) -> &TypeName {
         &description.type_name
@@ -98,11 +44,7 @@ impl ComponentWorld for ResourceTypeWorld {
     fn describe(
         session: &mut Session<Self>,
     ) -> Result<Result<Description, String>, GuestCallError> {
-        if let Err(error) = session.component.clone().optional_exports().check(session) {
-            return Ok(Err(convert::message(&format!("{error:#}"))));
-        }
-        let answer = session.guest.call_describe(&mut session.store);
-        let described = convert::description(session.returned(answer)?);
+        let described = convert::description(session.call(definition::DESCRIBE, ())?);
         Ok(described.and_then(|description| {
             registration::check(&description)?;
             if description.selectors.stable_id.is_some() && session.lacks_read() {
@@ -116,23 +58,17 @@ impl ComponentWorld for ResourceTypeWorld {
 }
 
 impl TypeSession {
-    /// Returns the functions of an optional interface, or `None` if the component lacks it.
-    fn optional<I: ExportedInterface>(
-        &mut self,
-        select: fn(&OptionalExports) -> &Option<I>,
-    ) -> Result<Option<I::Guest>, GuestCallError> {
-        let indices = select(self.component.optional_exports()).as_ref();
-        let guest = indices.map(|indices| indices.load(&mut self.store, &self.instance));
-        self.returned(guest.transpose())
+    /// Returns true if the component exports the optional interface with this function.
+    fn has<P, R>(&self, function: Export<P, R>) -> bool {
+        self.component.interfaces().exports(function)
     }
 
-    /// Returns the functions of the optional interface `name`, which are unsupported without it.
-    fn required<I: ExportedInterface>(
-        &mut self,
-        name: &str,
-        select: fn(&OptionalExports) -> &Option<I>,
-    ) -> Result<I::Guest, DefinitionError> {
-        self.optional(select)?.ok_or_else(|| DefinitionError::Unsupported {
+    /// Fails unless the component exports the optional interface `name`, which has this function.
+    fn require<P, R>(&self, name: &str, function: Export<P, R>) -> Result<(), DefinitionError> {
+        if self.has(function) {
+            return Ok(());
+        }
+        Err(DefinitionError::Unsupported {
             type_name: self.component.type_name().clone(),
             message: format!("the module does not export `{name}`"),
         })
@@ -142,14 +78,10 @@ impl TypeSession {
     /// traps here, or rejects its input.
     fn lacks_read(&mut self) -> bool {
         use lifecycle::{Context, LifecycleError, OperationReason, Prior};
-        type Answer = (Result<Option<String>, LifecycleError>,);
-        let interface =
-            self.instance.get_export_index(&mut self.store, None, "runtime:module/records@1.0.0");
-        let Some(index) =
-            self.instance.get_export_index(&mut self.store, interface.as_ref(), "read")
-        else {
+        if !self.has(records::READ) {
             return true;
-        };
+        }
+
         let prior = Prior { inputs: "{}".into(), outputs: None, observed: None };
         let reason = OperationReason::Converge;
         let context = Context {
@@ -164,10 +96,9 @@ impl TypeSession {
             live: true,
             more: Vec::new(),
         };
-        let read = self.instance.get_typed_func::<(Prior, Context), Answer>(&mut self.store, index);
         matches!(
-            read.and_then(|read| read.call(&mut self.store, (prior, context))),
-            Ok((Err(LifecycleError::Unsupported(_)),))
+            self.call(records::READ, (prior, context)),
+            Ok(Err(LifecycleError::Unsupported(_)))
         )
     }
 }
@@ -248,9 +179,8 @@ impl TypeSession {
         let readable = move |block: Option<&str>, name: &str| {
             is_identity(module.description().attributes_of(block), name)
         };
-        self.store.data_mut().show_declaration(parameters, Some(Rc::new(readable)));
-        let answer = self.guest.call_identity(&mut self.store, &convert::resource_id(id));
-        let footprint = self.answer(answer)?;
+        self.state().show_declaration(parameters, Some(Rc::new(readable)));
+        let footprint = self.ask(definition::IDENTITY, (convert::resource_id(id),))?;
         self.checked(convert::footprint(self.component.type_name(), footprint))
     }
 
@@ -261,9 +191,8 @@ impl TypeSession {
         parameters: Rc<dyn Parameters>,
     ) -> Result<CompiledDeclaration, DefinitionError> {
         self.begin("compile");
-        self.store.data_mut().show_declaration(parameters, None);
-        let answer = self.guest.call_compile(&mut self.store, &convert::resource_id(id));
-        let compiled = self.answer(answer)?;
+        self.state().show_declaration(parameters, None);
+        let compiled = self.ask(definition::COMPILE, (convert::resource_id(id),))?;
         self.checked(convert::compiled(compiled))
     }
 
@@ -276,9 +205,9 @@ impl TypeSession {
     ) -> Result<Json, DefinitionError> {
         self.begin("assign-asset");
         let desired = self.argument(desired)?;
-        let guest = self.required("content", |exports| &exports.content)?;
-        let answer = guest.call_assign_asset(&mut self.store, &desired, slot, &asset.to_string());
-        let json = self.answer(answer)?;
+        self.require("content", content::ASSIGN_ASSET)?;
+        let json =
+            self.ask(content::ASSIGN_ASSET, (desired, slot.to_owned(), asset.to_string()))?;
         self.checked(convert::parse_json(&json))
     }
 
@@ -286,8 +215,7 @@ impl TypeSession {
     pub fn validate(&mut self, desired: &Json) -> Result<ValidatedState, DefinitionError> {
         self.begin("validate");
         let desired = self.argument(desired)?;
-        let answer = self.guest.call_validate(&mut self.store, &desired);
-        let semantics = self.answer(answer)?;
+        let semantics = self.ask(definition::VALIDATE, (desired,))?;
         self.checked(convert::validated(self.component.type_name(), semantics))
     }
 
@@ -300,11 +228,13 @@ impl TypeSession {
     ) -> Result<Vec<DerivedEdge>, DefinitionError> {
         self.begin("relationships");
         let desired = desired.map(|desired| self.argument(desired)).transpose()?;
-        self.store.data_mut().show_peers(self.component.type_name().clone(), peers);
-        let Some(guest) = self.optional(|exports| &exports.orders)? else { return Ok(Vec::new()) };
-        let answer =
-            guest.call_relationships(&mut self.store, &convert::resource_id(id), desired.as_ref());
-        let edges = self.answer(answer)?;
+        let own_type = self.component.type_name().clone();
+        self.state().show_peers(own_type, peers);
+        if !self.has(orders::RELATIONSHIPS) {
+            return Ok(Vec::new());
+        }
+
+        let edges = self.ask(orders::RELATIONSHIPS, (convert::resource_id(id), desired))?;
         self.checked(convert::derived_edges(id, edges))
     }
 
@@ -316,21 +246,21 @@ impl TypeSession {
         parameters: Rc<dyn Parameters>,
     ) -> Result<Json, DefinitionError> {
         self.begin("resolve-export");
-        let Some(guest) = self.optional(|exports| &exports.exports)? else {
+        if !self.has(exports::RESOLVE_EXPORT) {
             let compiled = self.compile(id, parameters)?;
             return Ok(compiled.desired.get(attribute).cloned().unwrap_or_default());
-        };
-        self.store.data_mut().show_declaration(parameters, None);
-        let answer =
-            guest.call_resolve_export(&mut self.store, &convert::resource_id(id), attribute);
-        let json = self.answer(answer)?;
+        }
+
+        self.state().show_declaration(parameters, None);
+        let json =
+            self.ask(exports::RESOLVE_EXPORT, (convert::resource_id(id), attribute.to_owned()))?;
         self.checked(convert::parse_json(&json))
     }
 
     /// Returns a desired state as manifest tests see it.
     pub fn test_view(&mut self, desired: &Json) -> Result<TestedState, DefinitionError> {
         self.begin("test-view");
-        let Some(guest) = self.optional(|exports| &exports.test_view)? else {
+        if !self.has(test_view::TEST_VIEW) {
             let names = self
                 .component
                 .description()
@@ -340,10 +270,10 @@ impl TypeSession {
             let field =
                 |name: String| (name.clone(), desired.get(name).cloned().unwrap_or_default());
             return Ok(TestedState { attributes: names.map(field).collect(), content: None });
-        };
+        }
+
         let desired = self.argument(desired)?;
-        let answer = guest.call_test_view(&mut self.store, &desired);
-        let view = self.answer(answer)?;
+        let view = self.ask(test_view::TEST_VIEW, (desired,))?;
         self.checked(convert::tested_state(view))
     }
 
@@ -355,9 +285,8 @@ impl TypeSession {
     ) -> Result<RecordedState, DefinitionError> {
         self.begin("migrate");
         let recorded = self.checked(convert::wit_recorded_state(recorded))?;
-        let guest = self.required("records", |exports| &exports.records)?;
-        let answer = guest.call_migrate(&mut self.store, from_version, &recorded);
-        let migrated = self.answer(answer)?;
+        self.require("records", records::MIGRATE)?;
+        let migrated = self.ask(records::MIGRATE, (from_version, recorded))?;
         self.checked(convert::recorded_state(migrated))
     }
 
@@ -369,9 +298,8 @@ impl TypeSession {
     ) -> Result<Json, DefinitionError> {
         self.begin("absent-state");
         let recorded = self.argument(recorded)?;
-        let guest = self.required("removal", |exports| &exports.removal)?;
-        let answer = guest.call_absent_state(&mut self.store, &recorded, lost_secrets);
-        let absent = self.answer(answer)?;
+        self.require("removal", removal::ABSENT_STATE)?;
+        let absent = self.ask(removal::ABSENT_STATE, (recorded, lost_secrets.to_vec()))?;
         self.checked(convert::parse_json(&absent))
     }
 
@@ -385,9 +313,8 @@ impl TypeSession {
         self.begin("equal");
         let left = self.argument(left)?;
         let right = self.argument(right)?;
-        let guest = self.required("records", |exports| &exports.records)?;
-        let answer = guest.call_equal(&mut self.store, attribute, &left, &right);
-        self.answer(answer)
+        self.require("records", records::EQUAL)?;
+        self.ask(records::EQUAL, (attribute.to_owned(), left, right))
     }
 
     /// Returns true if changing the attribute replaces the object.
@@ -400,9 +327,8 @@ impl TypeSession {
         self.begin("must-replace");
         let prior = self.argument(prior)?;
         let desired = self.argument(desired)?;
-        let guest = self.required("records", |exports| &exports.records)?;
-        let answer = guest.call_must_replace(&mut self.store, attribute, &prior, &desired);
-        self.answer(answer)
+        self.require("records", records::MUST_REPLACE)?;
+        self.ask(records::MUST_REPLACE, (attribute.to_owned(), prior, desired))
     }
 
     /// Returns true if drift of the output replaces the object.
@@ -415,9 +341,7 @@ impl TypeSession {
         self.begin("must-replace-on-drift");
         let recorded = self.argument(recorded)?;
         let observed = self.argument(observed)?;
-        let guest = self.required("records", |exports| &exports.records)?;
-        let answer =
-            guest.call_must_replace_on_drift(&mut self.store, output, &recorded, &observed);
-        self.answer(answer)
+        self.require("records", records::MUST_REPLACE_ON_DRIFT)?;
+        self.ask(records::MUST_REPLACE_ON_DRIFT, (output.to_owned(), recorded, observed))
     }
 }

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use runtime_model::builtins::Builtins;
 use runtime_model::digest::ComponentDigest;
 
+use super::builtin_code::Linkers;
 use super::cache::CodeCache;
 use super::compiler::Compiler;
-use super::component::Linkers;
 use super::configuration::configuration;
 use super::error::EngineError;
 use super::load::LoadedComponent;
@@ -27,7 +27,7 @@ pub struct EngineOptions {
     /// Maximum duration of a definition call. It ends guests that hang, and never decides a
     /// result.
     pub definition_deadline: Duration,
-    /// Compiler of components that are not built in.
+    /// Compiler of foreign components.
     pub compiler: Compiler,
     /// Maximum number of concurrent attempts, with those that wait for a package transaction.
     pub attempts: usize,
@@ -84,8 +84,6 @@ pub struct Engine {
     attempts: usize,
     pub(super) linkers: Arc<Linkers>,
     pub(super) loaded: Arc<Mutex<BTreeMap<ComponentDigest, LoadedComponent>>>,
-    /// Code that all declared types share.
-    pub(super) interpreter: Arc<OnceLock<wasmtime::component::Component>>,
 }
 
 impl Engine {
@@ -109,7 +107,6 @@ impl Engine {
             attempts,
             linkers: Arc::default(),
             loaded: Arc::default(),
-            interpreter: Arc::default(),
         })
     }
 

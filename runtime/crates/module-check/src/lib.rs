@@ -135,7 +135,7 @@ fn run_checks(
     let authored = subjects.iter().filter(|subject| subject.sample.is_authored).count();
     CheckReport {
         component: module.digest(),
-        unstable_imports: module.unstable_imports().to_vec(),
+        unstable_imports: module.unstable_imports(),
         type_name: Some(module.type_name().clone()),
         authored,
         generated: subjects.len() - authored,

@@ -64,7 +64,7 @@ pub(super) fn check(
         ledger.not_applicable(rule, "checked only for resource types");
     }
     CheckReport {
-        unstable_imports: provider.unstable_imports().to_vec(),
+        unstable_imports: provider.unstable_imports(),
         component: provider.digest(),
         type_name: Some(provider.module_name()),
         authored: authored.len(),

@@ -100,7 +100,7 @@ pub struct CheckReport {
     /// Resource type of the component, if it describes itself.
     pub type_name: Option<TypeName>,
     /// Interfaces of `runtime:unstable` that it imports.
-    pub unstable_imports: Vec<String>,
+    pub unstable_imports: Vec<&'static str>,
     /// Number of the author's declarations that were used.
     pub authored: usize,
     /// Number of generated declarations that were used.

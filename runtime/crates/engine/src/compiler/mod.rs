@@ -1,105 +1,74 @@
-//! Compiles components to machine code.
+//! Compiles foreign components to machine code.
 //!
-//! Components that are not built in are untrusted. Some keep the code generator busy for hours or
-//! make it allocate all memory. They are therefore compiled in a subprocess with kernel limits,
-//! which can be killed at any time. The subprocess runs this same executable, so its output is
-//! trusted as machine code. A program that uses this library but cannot run as the compiler
-//! compiles in its own process.
+//! Some keep the code generator busy for hours or make it allocate all memory, and one may find a
+//! fault in it. So each is compiled in a confined worker of its own, with kernel limits. Only the
+//! workers of the same module run the result.
 
 mod limits;
 mod role;
 mod subprocess;
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 pub use limits::CompileLimits;
-pub use role::{SubprocessJob, compiler};
+pub use role::{SubprocessJob, worker};
 use runtime_model::digest::ComponentDigest;
-use wasmtime::Engine;
-use wasmtime::component::Component;
 
 use super::error::EngineError;
 
-/// True if this executable can run as the compiler, because its `main` called `compiler`.
-static SERVES_JOBS: AtomicBool = AtomicBool::new(false);
+/// The executable that can run as a worker.
+static WORKER_PROGRAM: OnceLock<PathBuf> = OnceLock::new();
 
-/// Compiles components. Those that are not built in are compiled in a subprocess.
-#[derive(Debug, Clone)]
+/// Makes engines start their workers from `program`, which must have this version. A program whose
+/// `main` begins with [`worker`] does not need this. A second call is ignored.
+pub fn use_workers_of(program: PathBuf) {
+    let _ = WORKER_PROGRAM.set(program);
+}
+
+/// Compiles foreign components, and knows the executable of their workers.
+#[derive(Debug, Clone, Default)]
 pub struct Compiler {
-    /// Executable that compiles untrusted components. `None` compiles them in this process.
+    /// Replaces the executable of [`use_workers_of`].
     program: Option<PathBuf>,
     limits: CompileLimits,
-    /// Time that untrusted components have taken. They share one time limit, so that a bundle with
+    /// Time that foreign components have taken. They share one time limit, so that a bundle with
     /// many of them cannot block the node.
     spent: Arc<Mutex<Duration>>,
 }
 
-impl Default for Compiler {
-    /// Uses this executable if its `main` begins with [`compiler`], and this process otherwise.
-    fn default() -> Self {
-        let program = SERVES_JOBS.load(Ordering::Relaxed).then(subprocess::this_program);
-        Self { program, limits: CompileLimits::default(), spent: Arc::default() }
-    }
-}
-
 impl Compiler {
-    /// Uses the executable at `program`, which must have this version. Its output is trusted.
+    /// Uses the executable at `program`, which must have this version.
     pub fn in_subprocess(program: PathBuf, limits: CompileLimits) -> Self {
         Self { program: Some(program), limits, spent: Arc::default() }
     }
 
+    /// Returns the executable of workers.
+    pub(super) fn program(&self, digest: ComponentDigest) -> Result<&PathBuf, EngineError> {
+        self.program.as_ref().or(WORKER_PROGRAM.get()).ok_or_else(|| {
+            let source = std::io::Error::other("this executable cannot run as a worker");
+            EngineError::Worker { digest, source }
+        })
+    }
+
+    /// Returns the machine code of a component. The main process must never load it.
     pub(super) fn compile(
         &self,
-        engine: &Engine,
         digest: ComponentDigest,
         bytes: &[u8],
-        is_builtin: bool,
-    ) -> Result<Component, EngineError> {
-        let invalid = |source: wasmtime::Error| {
-            // wasmtime has no type for this error.
-            if source.chain().any(|cause| cause.to_string().contains("make memory executable")) {
-                EngineError::ExecutableMemory
-            } else {
-                EngineError::Invalid { digest, source }
-            }
-        };
-        match &self.program {
-            Some(program) if !is_builtin => {
-                let mut spent = self.spent.lock().unwrap_or_else(PoisonError::into_inner);
-                let started = Instant::now();
-                let wall = self.limits.wall.saturating_sub(*spent);
-                if wall.is_zero() {
-                    return Err(EngineError::CompileLimitExceeded {
-                        digest,
-                        limit: "the time for all components of a run".into(),
-                    });
-                }
-                let code = subprocess::run(
-                    program,
-                    role::COMPILE,
-                    CompileLimits { wall, ..self.limits },
-                    bytes,
-                );
-                *spent += started.elapsed();
-                drop(spent);
-                let code = code.map_err(|failure| failure.of(digest))?;
-                deserialize(engine, &code).map_err(invalid)
-            }
-            _ => Component::from_binary(engine, bytes).map_err(invalid),
+    ) -> Result<Vec<u8>, EngineError> {
+        let mut spent = self.spent.lock().unwrap_or_else(PoisonError::into_inner);
+        let wall = self.limits.wall.saturating_sub(*spent);
+        if wall.is_zero() {
+            let limit = "the time for all components of a run".into();
+            return Err(EngineError::CompileLimitExceeded { digest, limit });
         }
-    }
-}
 
-#[expect(
-    unsafe_code,
-    reason = "bytes become machine code: they come over a pipe from a process of this very program"
-)]
-fn deserialize(engine: &Engine, code: &[u8]) -> wasmtime::Result<Component> {
-    // SAFETY: `code` was made by `Engine::precompile_component` of this program with the same
-    // configuration. It came through a pipe that only that process could write to. The process
-    // exited successfully and sent its whole answer.
-    unsafe { Component::deserialize(engine, code) }
+        let started = Instant::now();
+        let limits = CompileLimits { wall, ..self.limits };
+        let code = subprocess::run(self.program(digest)?, role::COMPILE, limits, bytes);
+        *spent += started.elapsed();
+        code.map_err(|failure| failure.of(digest))
+    }
 }

@@ -6,12 +6,12 @@
 use std::ffi::OsString;
 use std::io::{self, Read as _, Write};
 use std::process::ExitCode;
-use std::sync::atomic::Ordering;
 
 use super::subprocess::{self, CompilerFailure};
-use super::{CompileLimits, SERVES_JOBS, limits};
+use super::{CompileLimits, WORKER_PROGRAM, limits};
 use crate::configuration::configuration;
 use crate::limits::MAX_COMPONENT_BYTES;
+use crate::worker::{confine, serve};
 
 /// Work on untrusted input that a subprocess does within limits.
 #[derive(Debug, Clone, Copy)]
@@ -34,18 +34,28 @@ pub(super) const ANSWER_ERROR: u8 = 2;
 /// Maximum length of an error message, in bytes.
 pub(super) const MAX_ERROR_BYTES: usize = 4 << 10;
 
-/// Compiles one component and returns the exit code, if `arguments` select the compiler. The first
-/// argument is the program's name.
+/// Number of threads that compile one component.
+const COMPILE_THREADS: usize = 4;
+
+/// Compiles or runs one foreign component and returns the exit code, if `arguments` select a worker.
+/// The first argument is the program's name.
 ///
-/// Otherwise returns `None`, and engines of this process compile untrusted components in
-/// subprocesses. Call this first in `main`, before any thread starts.
-pub fn compiler(arguments: &[OsString]) -> Option<ExitCode> {
-    SERVES_JOBS.store(true, Ordering::Relaxed);
-    COMPILE.serve(arguments, |component| {
-        let code = wasmtime::Engine::new(&configuration())
-            .and_then(|engine| engine.precompile_component(component));
-        code.map_err(|error| format!("{error:#}"))
-    })
+/// Otherwise returns `None`, and engines start their workers from this executable. Call this first
+/// in `main`, before any thread starts.
+pub fn worker(arguments: &[OsString]) -> Option<ExitCode> {
+    super::use_workers_of(subprocess::this_program());
+    let compile = |component: &[u8]| compile(component).map_err(|error| format!("{error:#}"));
+    serve::run(arguments).or_else(|| COMPILE.serve(arguments, compile))
+}
+
+fn compile(component: &[u8]) -> wasmtime::Result<Vec<u8>> {
+    confine::drop_privileges()?;
+    let engine = wasmtime::Engine::new(&configuration())?;
+    // A confined process cannot start threads.
+    rayon::ThreadPoolBuilder::new().num_threads(COMPILE_THREADS).build_global()?;
+    confine::restrict_to_loading()?;
+
+    engine.precompile_component(component)
 }
 
 impl SubprocessJob {
@@ -75,11 +85,12 @@ impl SubprocessJob {
 
     /// Returns the result of the job, or a message. `None` if this executable serves no jobs.
     pub fn run(self, limits: CompileLimits, input: &[u8]) -> Option<Result<Vec<u8>, String>> {
-        let program = SERVES_JOBS.load(Ordering::Relaxed).then(subprocess::this_program)?;
-        Some(subprocess::run(&program, self, limits, input).map_err(|failure| match failure {
-            CompilerFailure::Invalid(reason) => reason,
-            CompilerFailure::Limit(limit) => format!("it needs more than {limit}"),
-            CompilerFailure::Compiler(_, error) => error.to_string(),
+        Some(subprocess::run(WORKER_PROGRAM.get()?, self, limits, input).map_err(|failure| {
+            match failure {
+                CompilerFailure::Invalid(reason) => reason,
+                CompilerFailure::Limit(limit) => format!("it needs more than {limit}"),
+                CompilerFailure::Compiler(_, error) => error.to_string(),
+            }
         }))
     }
 }

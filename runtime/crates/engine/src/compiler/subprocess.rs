@@ -13,9 +13,6 @@ use super::limits::{CompileLimits, MAX_CODE_BYTES};
 use super::role::{ANSWER_ERROR, ANSWER_RESULT, MAX_ERROR_BYTES, SubprocessJob};
 use crate::error::EngineError;
 
-/// Maximum number of threads that compile one component.
-const MAX_COMPILE_THREADS: &str = "4";
-
 /// Reason why a component was not compiled.
 #[derive(Debug)]
 pub(super) enum CompilerFailure {
@@ -63,10 +60,12 @@ pub(super) fn run(
     let Ok(answer) = answer.recv_timeout(limits.wall) else {
         return Err(CompilerFailure::Limit(format!("{} s", limits.wall.as_secs())));
     };
+    // A hostile compiler could stay alive after its answer, or after it has closed its output.
+    let _ = compiler.0.kill();
     let status = compiler.0.wait().map_err(failed("waiting for the compiler"))?;
     match answer {
-        Ok((ANSWER_RESULT, code)) if status.success() => Ok(code),
-        Ok((ANSWER_ERROR, reason)) if status.success() => {
+        Ok((ANSWER_RESULT, code)) => Ok(code),
+        Ok((ANSWER_ERROR, reason)) => {
             Err(CompilerFailure::Invalid(String::from_utf8_lossy(&reason).into_owned()))
         }
         Ok(_) => Err(CompilerFailure::Compiler(
@@ -84,10 +83,8 @@ pub(super) fn run(
 fn command(program: &Path, job: SubprocessJob, limits: CompileLimits) -> Command {
     let mut command = Command::new(program);
     command.arg(job.argument).args(limits.arguments()).env_clear().current_dir("/");
-    // Each thread takes address space, which is limited.
-    command
-        .env("RAYON_NUM_THREADS", MAX_COMPILE_THREADS)
-        .env("MALLOC_ARENA_MAX", MAX_COMPILE_THREADS);
+    // Each arena takes address space, which is limited.
+    command.env("MALLOC_ARENA_MAX", "4");
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
     command
 }
@@ -146,9 +143,9 @@ fn exceeded_limit(status: ExitStatus, limits: CompileLimits) -> Option<String> {
     match Signal::from_named_raw(std::os::unix::process::ExitStatusExt::signal(&status)?)? {
         Signal::XCPU => Some(format!("{} s of processor time", limits.cpu_seconds)),
         Signal::KILL => Some("the free memory of this machine".into()),
-        // A process that cannot allocate memory aborts. One without room for its stack gets
-        // SIGSEGV.
-        Signal::ABORT | Signal::SEGV => {
+        // A process that cannot allocate memory aborts. A confined process cannot signal itself, so
+        // it aborts with an invalid instruction.
+        Signal::ABORT | Signal::SEGV | Signal::TRAP => {
             Some(format!("{} MiB of memory", limits.memory_bytes >> 20))
         }
         _ => None,

@@ -186,7 +186,7 @@ impl Relations {
         let (edges, queries) = OneInstance::new(module).call("relationships", |session| {
             let edges =
                 session.relationships(&peer.id, desired.as_ref(), Arc::clone(&self.peers))?;
-            Ok((edges, session.store.data_mut().peer_queries.take()))
+            Ok((edges, session.state().peer_queries.take()))
         })?;
         let with_answer = |query| self.answer_digest(&query).map(|answer| (query, answer));
         if let Some(((cache, key), queries)) = cache.zip(queries)

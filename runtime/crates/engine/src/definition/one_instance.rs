@@ -61,7 +61,7 @@ impl<'m> OneInstance<'m> {
 impl Drop for OneInstance<'_> {
     fn drop(&mut self) {
         let Some(mut session) = self.session.take() else { return };
-        let state = session.store.data_mut();
+        let state = session.state();
         let has_room = state.limiter.memory_used() <= Self::MAX_IDLE_BYTES;
         if self.module.is_builtin() && has_room && is_on_large_stack() {
             state.hide_inputs();

@@ -5,6 +5,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use host_access::text::{escape, truncate};
+use host_functions::bindings::runtime::host::log;
+use host_functions::log::{MAX_MESSAGE_BYTES, Panic};
 use runtime_model::description::Attribute;
 use runtime_model::ids::TypeName;
 
@@ -14,7 +17,10 @@ use crate::bindings::runtime::module::parameters::ParameterError as WitParameter
 use crate::contract::{ChildBlock, ParameterError, Parameters};
 use crate::convert;
 use crate::error::Fault;
+use crate::instance::HostState;
 use crate::limits::Limiter;
+use crate::worker::protocol::{InstanceKind, serve_definition};
+use crate::worker::wire::{Decoder, Encoder};
 
 /// Time from which the evaluation of an attribute does not count for the module.
 const SLOW_EVALUATION: Duration = Duration::from_millis(10);
@@ -28,7 +34,7 @@ pub(crate) struct DefinitionState {
     /// Attributes whose evaluation is in `evaluation_time`.
     excused: std::collections::BTreeSet<String>,
     /// Time of the slow evaluations of attributes, which is not that of the module.
-    pub(super) evaluation_time: Duration,
+    evaluation_time: Duration,
     pub(crate) limiter: Limiter,
     declaration: Option<VisibleDeclaration>,
     /// The catalog, and the type whose desired states the guest sees.
@@ -112,6 +118,35 @@ impl DefinitionState {
             self.evaluation_time += started.elapsed();
         }
         Ok(answer.map_err(|error| parameter_error(error, path)))
+    }
+}
+
+impl HostState for DefinitionState {
+    fn kind(&self) -> InstanceKind {
+        InstanceKind::Definition
+    }
+
+    fn limiter(&mut self) -> &mut Limiter {
+        &mut self.limiter
+    }
+
+    async fn serve(&mut self, number: usize, arguments: Decoder<'_>) -> wasmtime::Result<Encoder> {
+        serve_definition(self, number, arguments).await
+    }
+
+    fn excused_time(&self) -> Duration {
+        self.evaluation_time
+    }
+}
+
+impl log::Host for DefinitionState {
+    fn write(&mut self, _: log::Level, message: String) -> wasmtime::Result<()> {
+        tracing::debug!(target: "guest", "{}", escape(&truncate(message, MAX_MESSAGE_BYTES)));
+        Ok(())
+    }
+
+    fn panic(&mut self, message: String) -> wasmtime::Result<()> {
+        Err(Panic(message).into())
     }
 }
 

@@ -12,13 +12,14 @@ use host_functions::providers::{
     AttemptState, MAX_STATE_BYTES, ProviderAnswer, ProviderCall, ProviderReply, ProviderSelection,
     SelectedProvider,
 };
-use wasmtime::Store;
 
-use super::{Provider, lifecycle};
+use super::Provider;
+use crate::bindings::exports::runtime::module::provider_lifecycle::Context;
 use crate::error::Fault;
-use crate::lifecycle::{AttemptLimits, milliseconds_left};
-use crate::store::{LifecycleState, new_store};
-use crate::{clock, fault};
+use crate::instance::GuestInstance;
+use crate::lifecycle::{AttemptLimits, LifecycleState, milliseconds_left};
+use crate::worker::TimeLimit;
+use crate::worker::protocol::exports::provider_lifecycle as lifecycle;
 
 /// A provider with everything it needs for one resource.
 pub struct ProviderSetup {
@@ -59,8 +60,7 @@ enum InstanceState {
 }
 
 struct RunningInstance {
-    store: Store<LifecycleState>,
-    guest: lifecycle::Guest,
+    guest: GuestInstance<LifecycleState>,
     started: Instant,
     limit: Duration,
     has_failed: bool,
@@ -86,7 +86,7 @@ impl SelectedProvider for ProviderInstance {
     fn context(&mut self) -> Option<&mut HostContext> {
         match &mut self.state {
             InstanceState::New(host) => Some(host),
-            InstanceState::Running(running) => Some(running.store.data_mut().host_mut()),
+            InstanceState::Running(running) => Some(running.guest.host()),
             InstanceState::Failed => None,
         }
     }
@@ -97,8 +97,8 @@ impl SelectedProvider for ProviderInstance {
         }
         if let InstanceState::Running(running) = &mut self.state {
             running.started += by;
-            let deadline = running.store.data_mut().host_mut().deadline();
-            clock::set_deadline(&mut running.store, deadline);
+            let deadline = running.guest.host().deadline();
+            running.guest.set_time_limit(TimeLimit::Deadline(deadline));
         }
     }
 }
@@ -114,16 +114,14 @@ impl ProviderInstance {
             return Err(self.attempt_error(function, unusable_instance()));
         }
         let left = attempt_state.deadline.saturating_duration_since(Instant::now());
-        let context = lifecycle::Context {
+        let context = Context {
             remaining_ms: milliseconds_left(left),
             staging_name: attempt_state.staging.as_ref().map(|name| name.as_str().to_owned()),
-            live: !running.store.data_mut().host_mut().node().is_image(),
+            live: !running.guest.host().node().is_image(),
             more: Vec::new(),
         };
-        let deadline = attempt_state.deadline.min(running.started + running.limit);
-        running.store.data_mut().host_mut().set_attempt_state(attempt_state);
-        let answer =
-            clock::limit_waiting(deadline, running.call(call, &self.options, &context)).await;
+        running.guest.host().set_attempt_state(attempt_state);
+        let answer = running.call(call, self.options.clone(), context).await;
         let fault = match answer {
             Ok(Ok(ProviderReply::State(text))) if text.len() > MAX_STATE_BYTES => {
                 Fault::ContractViolation {
@@ -137,10 +135,7 @@ impl ProviderInstance {
                 Fault::ContractViolation { message }
             }
             Ok(reply) => return Ok(reply),
-            Err(error) => {
-                let exceeded = running.store.data().exceeded();
-                fault::classify(&error, exceeded, running.started, running.limit)
-            }
+            Err(error) => running.guest.classify(&error, running.started, running.limit),
         };
         running.has_failed = true;
         Err(self.attempt_error(function, fault))
@@ -165,25 +160,16 @@ impl ProviderInstance {
         let deadline = attempt_state.deadline.min(started + limit);
         // With an earlier deadline, a host call could time out and the guest still return an answer.
         host.set_deadline(deadline);
-        let mut store = new_store(self.provider.wasmtime(), *host, self.limits.memory_bytes);
-        clock::set_deadline(&mut store, deadline);
-        match clock::limit_waiting(deadline, self.provider.instantiate(&mut store)).await {
-            Ok((_, guest)) => {
-                self.state = InstanceState::Running(Box::new(RunningInstance {
-                    store,
-                    guest,
-                    started,
-                    limit,
-                    has_failed: false,
-                }));
-                Ok(())
-            }
-            Err(error) => {
-                let exceeded = store.data().exceeded();
-                let fault = fault::classify(&error, exceeded, started, limit);
-                Err(self.attempt_error(function, fault))
-            }
+        let state = LifecycleState::new(*host, self.limits.memory_bytes);
+        let mut guest =
+            GuestInstance::new(self.provider.code(), state, TimeLimit::Deadline(deadline));
+        if let Err(error) = guest.instantiate().await {
+            return Err(self.attempt_error(function, guest.classify(&error, started, limit)));
         }
+
+        let running = RunningInstance { guest, started, limit, has_failed: false };
+        self.state = InstanceState::Running(Box::new(running));
+        Ok(())
     }
 
     /// Creates the error that ends the attempt. It passes through the type's guest unchanged and
@@ -197,34 +183,36 @@ impl RunningInstance {
     async fn call(
         &mut self,
         call: ProviderCall,
-        options: &String,
-        context: &lifecycle::Context,
+        options: String,
+        context: Context,
     ) -> ProviderAnswer {
-        let Self { store, guest, .. } = self;
+        let guest = &mut self.guest;
         Ok(match call {
-            ProviderCall::Inspect { desired } => guest
-                .call_inspect(store, &desired, options, context)
-                .await?
-                .map(ProviderReply::State),
-            ProviderCall::Read { desired } => {
-                guest.call_read(store, &desired, options, context).await?.map(ProviderReply::State)
+            ProviderCall::Inspect { desired } => {
+                let arguments = (desired, options, context);
+                guest.call(lifecycle::INSPECT, arguments).await?.map(ProviderReply::State)
             }
-            ProviderCall::Apply { desired, current } => guest
-                .call_apply(store, &desired, options, &current, context)
-                .await?
-                .map(ProviderReply::Outcome),
-            ProviderCall::Refresh { desired } => guest
-                .call_refresh(store, &desired, options, context)
-                .await?
-                .map(ProviderReply::Outcome),
-            ProviderCall::Perform { action, desired } => guest
-                .call_perform(store, &action, &desired, options, context)
-                .await?
-                .map(ProviderReply::Outcome),
-            ProviderCall::Recover { desired, operation } => guest
-                .call_recover_interrupted(store, &desired, options, &operation, context)
-                .await?
-                .map(|()| ProviderReply::Recovered),
+            ProviderCall::Read { desired } => {
+                let arguments = (desired, options, context);
+                guest.call(lifecycle::READ, arguments).await?.map(ProviderReply::State)
+            }
+            ProviderCall::Apply { desired, current } => {
+                let arguments = (desired, options, current, context);
+                guest.call(lifecycle::APPLY, arguments).await?.map(ProviderReply::Outcome)
+            }
+            ProviderCall::Refresh { desired } => {
+                let arguments = (desired, options, context);
+                guest.call(lifecycle::REFRESH, arguments).await?.map(ProviderReply::Outcome)
+            }
+            ProviderCall::Perform { action, desired } => {
+                let arguments = (action, desired, options, context);
+                guest.call(lifecycle::PERFORM, arguments).await?.map(ProviderReply::Outcome)
+            }
+            ProviderCall::Recover { desired, operation } => {
+                let arguments = (desired, options, operation, context);
+                let answer = guest.call(lifecycle::RECOVER_INTERRUPTED, arguments).await?;
+                answer.map(|()| ProviderReply::Recovered)
+            }
         })
     }
 }

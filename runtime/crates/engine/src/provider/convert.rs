@@ -8,7 +8,7 @@ use runtime_model::catalog::OptionsSemantics;
 use runtime_model::ids::{NameError, TypeName};
 use runtime_model::provider::{ANY_SYSTEM, Condition, ConditionError, ProviderDescription, System};
 
-use super::bindings::exports::runtime::module::options_definition as wit;
+use crate::bindings::exports::runtime::module::options_definition as wit;
 use crate::contract::{CompiledDeclaration, ValidatedState};
 use crate::{convert, registration};
 

@@ -5,7 +5,6 @@
 
 #[cfg(target_os = "linux")]
 mod attempt;
-mod bindings;
 mod convert;
 
 use std::rc::Rc;
@@ -18,32 +17,20 @@ use serde_json::Value as Json;
 
 #[cfg(target_os = "linux")]
 pub use self::attempt::{ProviderSetup, selected_provider};
-use self::bindings::exports::runtime::module::{
-    options_definition as definition, provider_lifecycle as lifecycle,
-};
-use super::component::{Component, ComponentWorld, interface};
+use super::component::{Component, ComponentWorld};
 use super::contract::{CompiledDeclaration, Parameters, ValidatedState};
 use super::convert::{footprint, parse_json, resource_id, wit_footprint};
 use super::definition::{Session, is_identity};
 use super::error::{DefinitionError, GuestCallError};
+use super::worker::protocol::exports::options_definition as definition;
 
 pub type Provider = Component<ProviderWorld>;
 
 /// The world `provider` of `wit/`.
 pub enum ProviderWorld {}
 
-interface!(definition);
-interface!(lifecycle);
-
 impl ComponentWorld for ProviderWorld {
     type Description = ProviderDescription;
-    type Definition = definition::GuestIndices;
-    type Lifecycle = lifecycle::GuestIndices;
-    type Optional = ();
-
-    fn find_optional<T>(_: &wasmtime::component::InstancePre<T>) -> wasmtime::Result<()> {
-        Ok(())
-    }
 
     fn type_name(description: &ProviderDescription) -> &TypeName {
         &description.type_name
@@ -56,8 +43,7 @@ impl ComponentWorld for ProviderWorld {
     fn describe(
         session: &mut Session<Self>,
     ) -> Result<Result<ProviderDescription, String>, GuestCallError> {
-        let answer = session.guest.call_describe(&mut session.store);
-        Ok(convert::description(session.returned(answer)?))
+        Ok(convert::description(session.call(definition::DESCRIBE, ())?))
     }
 }
 
@@ -80,10 +66,8 @@ impl Provider {
         let readable = move |block: Option<&str>, name: &str| {
             block.is_some() || is_identity(&provider.description().options, name)
         };
-        session.store.data_mut().show_declaration(options, Some(Rc::new(readable)));
-        let answer =
-            session.guest.call_identity(&mut session.store, &resource_id(id), &wit_footprint(base));
-        let declared = session.answer(answer)?;
+        session.state().show_declaration(options, Some(Rc::new(readable)));
+        let declared = session.ask(definition::IDENTITY, (resource_id(id), wit_footprint(base)))?;
         session.checked(footprint(self.type_name(), declared))
     }
 
@@ -94,9 +78,8 @@ impl Provider {
         options: Rc<dyn Parameters>,
     ) -> Result<CompiledDeclaration, DefinitionError> {
         let mut session = self.session("compile-options")?;
-        session.store.data_mut().show_declaration(options, None);
-        let answer = session.guest.call_compile_options(&mut session.store, &resource_id(id));
-        let compiled = session.answer(answer)?;
+        session.state().show_declaration(options, None);
+        let compiled = session.ask(definition::COMPILE_OPTIONS, (resource_id(id),))?;
         session.checked(convert::compiled(compiled))
     }
 
@@ -109,9 +92,8 @@ impl Provider {
     ) -> Result<Json, DefinitionError> {
         let mut session = self.session("assign-asset")?;
         let options = session.argument(options)?;
-        let answer =
-            session.guest.call_assign_asset(&mut session.store, &options, slot, &asset.to_string());
-        let assigned = session.answer(answer)?;
+        let assigned =
+            session.ask(definition::ASSIGN_ASSET, (options, slot.to_owned(), asset.to_string()))?;
         session.checked(parse_json(&assigned))
     }
 
@@ -126,13 +108,8 @@ impl Provider {
         let mut session = self.session("validate")?;
         let options = session.argument(options)?;
         let desired = desired.map(|desired| session.argument(desired)).transpose()?;
-        let answer = session.guest.call_validate(
-            &mut session.store,
-            &options,
-            &wit_footprint(base),
-            desired.as_ref(),
-        );
-        let semantics = session.answer(answer)?;
+        let semantics =
+            session.ask(definition::VALIDATE, (options, wit_footprint(base), desired))?;
         session.checked(convert::validated(self.type_name(), semantics))
     }
 }
