@@ -27,7 +27,8 @@ struct Outlook<'p> {
     may_cure_check: Option<&'p ResourceId>,
     /// A required resource that would change, for a resource that only reads and has outputs.
     may_change_answer: Option<&'p ResourceId>,
-    /// A required resource that would change a file which a program of this resource has read.
+    /// A required resource that would change a file which a program of this resource has read, or a package that may
+    /// bring a file which this resource has found absent.
     changes_input: Option<&'p ResourceId>,
     /// The directory of the new object, if it neither exists nor can come from the manifest.
     missing_directory: Option<Key>,
@@ -83,11 +84,13 @@ pub(super) struct Forecaster {
     foreign: BTreeSet<usize>,
     /// Directories of new objects. True for one that nothing creates.
     missing_directories: BTreeMap<Vec<u8>, bool>,
+    /// True once a package would change. Until then, no resource has to search its prerequisites for one.
+    changes_package: bool,
 }
 
 impl Forecaster {
     pub(super) fn new(foreign: BTreeSet<usize>) -> Self {
-        Self { foreign, missing_directories: BTreeMap::new() }
+        Self { foreign, missing_directories: BTreeMap::new(), changes_package: false }
     }
 
     pub(super) fn is_foreign(&self, index: usize) -> bool {
@@ -111,6 +114,9 @@ impl Forecaster {
                     outlook.may_change_answer = plan.changing_prerequisite(index, |_| true);
                 }
                 outlook.changes_input = plan.writer_of_input(index);
+                if ended.report.outcome == Outcome::Unchanged && self.changes_package {
+                    outlook.changes_input = outlook.changes_input.or(plan.installer_of_path(index));
+                }
             }
             (Outcome::WouldChange, Action::Create) => {
                 outlook.missing_directory = self.missing_directory(plan, resource);
@@ -121,6 +127,7 @@ impl Forecaster {
         if revise(&mut ended.report, outlook) {
             ended.outputs = None;
         }
+        self.changes_package |= ended.report.is_planned() && is_package(resource);
     }
 
     fn missing_directory(&mut self, plan: &PlanSoFar<'_>, resource: &Resource) -> Option<Key> {
@@ -200,6 +207,17 @@ impl<'p> PlanSoFar<'p> {
                 && inputs.iter().any(|input| covers(input, path) || covers(path, input))
         };
         self.changing_prerequisite(index, |writer| writer.claims.iter().any(is_input))
+    }
+
+    /// Returns a required package that this plan would change, if a path of the resource at `index` does not exist yet.
+    fn installer_of_path(&self, index: usize) -> Option<&'p ResourceId> {
+        let is_missing = |claim: &Claim| {
+            claim.domain == PATH && matches!(self.run.node.path_exists(&claim.key.0), Ok(false))
+        };
+
+        let resource = &self.resources[index];
+        let installer = self.changing_prerequisite(index, is_package)?;
+        (!resource.is_removal && resource.claims.iter().any(is_missing)).then_some(installer)
     }
 
     /// Returns true if the directory neither exists nor can come from the manifest.
@@ -286,6 +304,10 @@ impl<'p> PlanSoFar<'p> {
 /// Returns true if `path` is `tree`, or lies in a tree that ends with `**`.
 fn covers(tree: &[u8], path: &[u8]) -> bool {
     tree == path || tree.strip_suffix(b"**").is_some_and(|prefix| path.starts_with(prefix))
+}
+
+fn is_package(resource: &Resource) -> bool {
+    resource.claims.iter().any(|claim| claim.domain == Domain::Package.as_str())
 }
 
 fn only_reads(resource: &Resource) -> bool {
