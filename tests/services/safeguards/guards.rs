@@ -53,8 +53,7 @@ fn guards_agree_with_a_run_by_hand() {
     for start in [
         "mountpoint",
         "findmnt",
-        "flock -ns /run/free.lock flock -ns /run/shared.lock",
-        "flock -ns /run/free.lock flock -nx",
+        "flock -ns /run/own-",
         "kill -0",
         "ss -ltn ",
         "ip link",
@@ -66,6 +65,7 @@ fn guards_agree_with_a_run_by_hand() {
         let count = answered.iter().filter(|script| script.starts_with(start)).count();
         assert_eq!(count, 2, "{start}: {answered:#?}");
     }
+    assert!(answered.contains(&"flock -ns /run/spare.lock flock -ns /run/shared.lock true"));
 }
 
 #[test]
