@@ -32,8 +32,9 @@ impl Server {
     /// Lets `script` configure the interface.
     fn configure(&self, path: &str, content: &str, script: &str) {
         self.machine().write(path, content);
+        // The flush fails if a daemon adds its address again at once.
         self.machine().shell(&format!(
-            "chmod go-w {path}; ip address flush dev eth0; {script}
+            "chmod go-w {path}; ip address flush dev eth0 || true; {script}
             timeout 60 sh -c 'until ip address show eth0 | grep 10.0.0.5; do sleep 0.1; done'"
         ));
     }
