@@ -99,16 +99,16 @@ fn saved_plan_is_applied_exactly() {
     hosts.write("site.hcl", motd("new"));
     let [web1, web2] = [0, 1].map(|index: usize| &hosts.machines[index].1);
     web2.write("/srv/other", "by hand\n");
-    assert_snapshot!(hosts.typed("plan site.hcl --on web,nowhere.invalid --out site.plan").1.replace(" Temporary failure in name resolution", " Name or service not known"), @r"
+    assert_snapshot!(hosts.typed("plan site.hcl --on web,nowhere.invalid --out site.plan").1.replace(" Temporary failure in name resolution", " Name or service not known"), @"
     on web1, web2 (as on web1, each with its own name):
-      ~ file.motd will be updated
+      ~ file.motd will be updated: /srv/motd
           content:
             @@ -1 +1 @@
             -old web1
             +new web1
 
     on web2:
-      ~ file.other will be updated (drift: changed since the last run)
+      ~ file.other will be updated: /srv/other (drift: changed since the last run)
           content:
             @@ -1 +1 @@
             -by hand

@@ -115,6 +115,7 @@ resource "exec" "idle" {
 
       = exec.idle is unchanged
           guard as root: /bin/test -e /srv/absent
+          later command as root: /bin/touch /srv/idle
 
     to review:
       runs: exec.made as root: /bin/sh -c 'echo made > /srv/made; echo echoed'
@@ -122,6 +123,7 @@ resource "exec" "idle" {
       runs: the guard of exec.marked as root: /bin/test -e /srv/keep
       runs: exec.marked as root: /bin/touch /srv/marked
       runs: the guard of exec.idle as root: /bin/test -e /srv/absent
+      runs: the later command of exec.idle as root: /bin/touch /srv/idle
       no undo: exec.made, exec.marked
       unknown: what the commands change
     plan: 2 to update, 1 unchanged

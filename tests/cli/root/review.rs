@@ -45,6 +45,12 @@ resource "exec" "triggered" {
   meta { subscribe = [file.keys] }
 }
 
+resource "exec" "waiting" {
+  command      = ["/bin/rm", "-r", "/srv/pages"]
+  refresh_only = true
+  meta { subscribe = [file.same] }
+}
+
 resource "file" "same" {
   path = "/srv/keep"
   meta {
@@ -99,6 +105,9 @@ fn plan_shows_each_command_that_is_new_or_due() {
       = file.same is unchanged
           health check as root: /bin/touch /srv/by-check
 
+      = exec.waiting is unchanged
+          later command as root: /bin/rm -r /srv/pages
+
       - exec.old will be deleted: no longer declared
           command as root: /bin/sh -c 'rm /srv/old'
           no undo: nothing records what `/bin/sh` changes
@@ -110,15 +119,16 @@ fn plan_shows_each_command_that_is_new_or_due() {
       runs: the guard of exec.guarded as root: /bin/test -e /srv
       runs: exec.triggered as root in /srv: TARGET=/srv /bin/sh -s (sensitive) ... (see its entry for the rest)
       runs: the health check of file.same as root: /bin/touch /srv/by-check
+      runs: the later command of exec.waiting as root: /bin/rm -r /srv/pages
       runs: exec.old as root: /bin/sh -c 'rm /srv/old'
       no undo: exec.triggered, exec.old
       unknown: what the commands change
-    plan: 2 to update, 1 to delete, 1 to refresh, 2 unchanged
+    plan: 2 to update, 1 to delete, 1 to refresh, 3 unchanged
     "#);
     assert_snapshot!(node.run(&["plan", "site.wasm.tar", "--markdown", "--only", "file.keys"]), @"
     exit 0
     --- stdout
-    ### `site`: plan: 1 to update, 5 skipped
+    ### `site`: plan: 1 to update, 6 skipped
 
     ```diff
     to review:

@@ -154,7 +154,7 @@ fn rehearsal_names_what_a_package_adds() {
     insta::assert_snapshot!(stdout.replace(version.trim(), "VERSION"), @r#"
     rehearsal of site
 
-      + package.cache created
+      + package.cache created: memcached
           version = "VERSION"
           log: also installed: libevent-2.1-7
 
@@ -245,14 +245,14 @@ fn impossible_resources_are_not_rehearsed() {
           values.vm.swappiness = OLD -> NEW (the running kernel has another value)
           log: in the copy: cannot set the parameter `vm.swappiness`: the operating system refused: the parameter `vm.swappiness`: Permission denied
 
-      + sysctl.net created
+      + sysctl.net created: parameter net.ipv4.ip_default_ttl, /etc/sysctl.d/60-net.conf
           values.net.ipv4.ip_default_ttl = "77"
 
       ? file.after_vm is not rehearsed: requires `sysctl.vm` (unknown)
       ? swap.main is not rehearsed: it needs a block device
       ? mount.data is not rehearsed: it needs a block device
 
-      + mount.cache created
+      + mount.cache created: /etc/fstab, /srv/cache
           ensure = "mounted"
 
       ? file.shared is not rehearsed: the copy lacks `/mnt/share`
@@ -291,7 +291,7 @@ fn run_with_a_secret_withholds_new_names() {
         "install -dm 700 /etc/runtime/secrets; umask 077; printf zq7x > /etc/runtime/secrets/key",
     );
     let stdout = rehearse(&node, &manifest("var.key"), &[]).exits_with(1).stdout;
-    insta::assert_snapshot!(stdout, @r#"
+    insta::assert_snapshot!(stdout, @"
     rehearsal of site
     warning: the copy could not reach `(withheld)`
       hint: `--set rehearsal_network=true` lets it download from any server
@@ -299,7 +299,8 @@ fn run_with_a_secret_withholds_new_names() {
       hint: `--reveal` shows them
 
       ~ exec.a updated
-          command = "/bin/sh -c 'sh /root/script'" (`/srv/a` does not exist)
+          command as root: KEY=(sensitive) /bin/sh -c 'sh /root/script'
+          because: `/srv/a` does not exist
 
     problems:
         unit (withheld) has failed
@@ -313,7 +314,7 @@ fn run_with_a_secret_withholds_new_names() {
         file /etc/motd is changed
 
     rehearsal: 1 updated; 1 problem
-    "#);
+    ");
     // A command without the secret makes these names.
     let other = shell_command(
         "b",

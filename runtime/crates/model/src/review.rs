@@ -60,6 +60,8 @@ impl ReportedCommand {
 pub enum CommandPurpose {
     /// It makes the change: for the resource, for its refresh, or for its removal.
     Change,
+    /// It is new or edited, but this run does not need it. A later refresh or change runs it.
+    Later,
     /// It decides whether the change is needed. Each apply runs it on the node.
     Guard,
     /// Each apply runs it on the node, after the resource.

@@ -14,7 +14,9 @@ pub(super) fn is_news(command: &ReportedCommand, resource: &ResourceReport) -> b
     match command.purpose {
         CommandPurpose::Change => true,
         CommandPurpose::Guard => command.is_new || resource.outcome != Outcome::Unchanged,
-        CommandPurpose::HealthCheck => command.is_new && resource.role_arguments.is_none(),
+        CommandPurpose::HealthCheck | CommandPurpose::Later => {
+            command.is_new && resource.role_arguments.is_none()
+        }
         CommandPurpose::Undo => command.is_new,
         // The summary has them once for each type.
         CommandPurpose::Query | CommandPurpose::Requested => false,
@@ -43,6 +45,7 @@ pub(super) fn lines(resource: &ResourceReport, view: &ReportStyle) -> Vec<String
 pub(super) fn purpose(command: &ReportedCommand) -> &'static str {
     match command.purpose {
         CommandPurpose::Change => "command",
+        CommandPurpose::Later => "later command",
         CommandPurpose::Guard => "guard",
         CommandPurpose::HealthCheck => "health check",
         CommandPurpose::Undo => "undo",

@@ -156,7 +156,7 @@ impl Review {
                     let text = commands::text(command);
                     self.add(Topic::Runs, &format!("the type `{}` {place}: {text}", id.type_name));
                 }
-                CommandPurpose::Guard | CommandPurpose::HealthCheck
+                CommandPurpose::Guard | CommandPurpose::HealthCheck | CommandPurpose::Later
                     if command.is_new && resource.role_arguments.is_none() =>
                 {
                     let purpose = commands::purpose(command);

@@ -39,6 +39,12 @@ impl Reviewed<'_> {
                 .as_ref()
                 .is_some_and(|refresh| refresh.ending == RefreshEnding::Suppressed);
         if !may_change || is_refresh_dropped {
+            // Without this, an edit of the command would first show in the plan of an unrelated change.
+            for command in &mut commands {
+                if command.purpose == CommandPurpose::Change && command.is_new {
+                    command.purpose = CommandPurpose::Later;
+                }
+            }
             commands.retain(|command| command.purpose != CommandPurpose::Change);
         }
         if self.mode == RunMode::Apply {
