@@ -11,7 +11,7 @@ use super::palette::{Palette, paint};
 use super::text::ReportStyle;
 use super::values::{short_digest, value, whole_value};
 
-/// Maximum number of diff lines without `-v`.
+/// Maximum number of added and removed lines of a diff without `-v`. Context does not count.
 const MAX_DIFF_LINES: usize = 20;
 
 /// Maximum width to which names are padded, in characters.
@@ -80,7 +80,7 @@ pub(super) fn is_shown_in_part(change: &Change, view: &ReportStyle) -> bool {
     match &change.diff {
         Some(diff) if !diff.starts_with("@@") => true,
         _ if view.details => false,
-        Some(diff) => shown_line_count(diff_body(diff).len(), view) < diff_body(diff).len(),
+        Some(diff) => shown_line_count(&diff_body(diff), view) < diff_body(diff).len(),
         None => is_cut(&change.after) && item_rows(change, Action::Update, view).is_none(),
     }
 }
@@ -167,9 +167,13 @@ fn diff_body(diff: &str) -> Vec<String> {
     lines
 }
 
-fn shown_line_count(count: usize, view: &ReportStyle) -> usize {
-    // A single extra line is shown, because the line that counts it would need the same space.
-    if view.details || count <= MAX_DIFF_LINES + 1 { count } else { MAX_DIFF_LINES }
+fn shown_line_count(diff: &[String], view: &ReportStyle) -> usize {
+    let mut changed = (0..diff.len()).filter(|&index| !diff[index].starts_with([' ', '@']));
+    match changed.nth(MAX_DIFF_LINES) {
+        // A single extra line is shown, because the line that counts it would need the same space.
+        Some(first_hidden) if !view.details && changed.next().is_some() => first_hidden,
+        _ => diff.len(),
+    }
 }
 
 fn diff_lines(change: &Change, resource: &ResourceReport, view: &ReportStyle) -> Vec<String> {
@@ -183,7 +187,7 @@ fn diff_lines(change: &Change, resource: &ResourceReport, view: &ReportStyle) ->
         vec![format!("      {}{place}:{}", line(&change.attribute), reason(change, false, view))];
 
     let diff = diff_body(change.diff.as_deref().unwrap_or_default());
-    let line_count = shown_line_count(diff.len(), view);
+    let line_count = shown_line_count(&diff, view);
     for text in &diff[..line_count] {
         lines.push(format!("        {}", paint(diff_style(text, &view.palette), text)));
     }
