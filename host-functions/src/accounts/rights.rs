@@ -167,10 +167,11 @@ pub(crate) fn rights_in_file(source: &RightSource, path: &[u8], text: &str) -> V
             let mut words = line.split([' ', '\t', '=', '"']).filter(|word| !word.is_empty());
             let list = words.next().unwrap_or_default().to_lowercase();
             if ["allowusers", "allowgroups"].contains(&list.as_str()) {
+                let group = if list == "allowgroups" { "the group " } else { "" };
                 for name in words.take_while(|word| !word.starts_with('#')) {
                     add(
                         format!("{list} {name}"),
-                        format!("the login of {} in {place}", quoted(name)),
+                        format!("the login of {group}{} in {place}", quoted(name)),
                     );
                 }
             }
@@ -366,7 +367,16 @@ impl HostContext {
         let given = missing_rights(&after, &before);
         // A key that only gets an option is still valid.
         before.retain(|right| !right.identity.starts_with(WITHOUT_OPTIONS));
-        [given, missing_rights(&before, &after)]
+        let mut ended = missing_rights(&before, &after);
+
+        // Without any list, sshd lets everybody in.
+        if source == RightSource::Sshd && before.is_empty() && !after.is_empty() {
+            ended.insert(format!(
+                "the login of everybody whom {} does not list",
+                escape_bytes(path)
+            ));
+        }
+        [given, ended]
     }
 
     /// Returns the rights of an account that this resource declares, and puts into `groups`.
