@@ -65,7 +65,7 @@ fn serve(dropped: io::Result<()>, memory_bytes: u64) -> wasmtime::Result<()> {
     send(Encoder::new().with(&confined.as_ref().copied().map_err(ToString::to_string)))?;
     confined?;
 
-    let program = trusted(&receive()?, None).finish()?;
+    let program = Decoder::trusted(&receive()?, None).finish()?;
     let (reply, module) = load(&engine, program);
     confine::restrict_to_running(memory_bytes.saturating_add(OVERHEAD_BYTES))?;
     send(Encoder::new().with(&reply))?;
@@ -80,7 +80,8 @@ fn serve_requests(module: &LinkedModule, runtime: &Runtime) -> wasmtime::Result<
     let mut running = None;
     loop {
         let message = receive()?;
-        let mut request = trusted(&message, running.as_ref().and_then(RunningInstance::work));
+        let mut request =
+            Decoder::trusted(&message, running.as_ref().and_then(RunningInstance::work));
 
         let (instance, reply) = match (Request::decode(&mut request)?, &mut running) {
             (Request::Instantiate(kind), running) => {
@@ -106,11 +107,6 @@ fn receive() -> io::Result<Vec<u8>> {
 
 fn send(message: Encoder) -> io::Result<()> {
     message.send(&mut io::stdout().lock())
-}
-
-/// Returns a decoder for a message of the main process.
-fn trusted(message: &[u8], work: Option<ResourceAny>) -> Decoder<'_> {
-    Decoder::new(message, usize::MAX, work)
 }
 
 fn failure(error: &wasmtime::Error) -> Reply {
@@ -190,7 +186,7 @@ where
 {
     interface.func_wrap(name, move |store, arguments: P| -> wasmtime::Result<R> {
         let answer = call_import(store.data().reply(&Reply::Import(number)).with(&arguments))?;
-        trusted(&answer, None).finish()
+        Decoder::trusted(&answer, None).finish()
     })
 }
 

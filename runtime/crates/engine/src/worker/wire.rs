@@ -11,6 +11,9 @@ use wasmtime::{Result, bail, ensure};
 /// Size of the length at the start of a message, in bytes.
 const LENGTH_BYTES: usize = size_of::<u32>();
 
+/// Memory that the JSON texts of one message may take once they are parsed, in bytes.
+const MAX_PARSED_JSON_BYTES: usize = 64 << 20;
+
 /// A value that can cross between the main process and a worker.
 pub(crate) trait Wire: Sized {
     fn encode(&self, to: &mut Encoder);
@@ -79,13 +82,20 @@ pub(crate) struct Decoder<'m> {
     bytes: &'m [u8],
     /// Memory that lists and strings may still take, in bytes.
     budget: usize,
+    /// The same for the parsed form of JSON texts.
+    json_budget: usize,
     /// The value of each `work` in the message.
     work: Option<ResourceAny>,
 }
 
 impl<'m> Decoder<'m> {
     pub(super) fn new(bytes: &'m [u8], budget: usize, work: Option<ResourceAny>) -> Self {
-        Self { bytes, budget, work }
+        Self { bytes, budget, json_budget: MAX_PARSED_JSON_BYTES, work }
+    }
+
+    /// Returns a decoder without budgets, for a message of the main process.
+    pub(super) fn trusted(bytes: &'m [u8], work: Option<ResourceAny>) -> Self {
+        Self { bytes, budget: usize::MAX, json_budget: usize::MAX, work }
     }
 
     /// Decodes the last value of the message.
@@ -169,8 +179,40 @@ impl Wire for String {
     }
 
     fn decode(from: &mut Decoder<'_>) -> Result<Self> {
-        Ok(Self::from_utf8(Vec::decode(from)?)?)
+        let text = Self::from_utf8(Vec::decode(from)?)?;
+        let size = parsed_size(&text);
+        ensure!(
+            size <= from.json_budget,
+            "the JSON in a message of the worker needs too much memory"
+        );
+        from.json_budget -= size;
+        Ok(text)
     }
+}
+
+/// Returns an upper estimate of the bytes that the objects and arrays of a JSON text take once it is
+/// parsed. That can be a hundred times the size of the text. Returns 0 for other texts.
+fn parsed_size(text: &str) -> usize {
+    if !text.trim_start().starts_with(['{', '[']) {
+        return 0;
+    }
+
+    let mut size = 0;
+    let mut is_in_string = false;
+    let mut bytes = text.bytes();
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'"' => is_in_string = !is_in_string,
+            b'\\' => _ = bytes.next(),
+            _ if is_in_string => {}
+            // A map allocates a whole node of its tree, and an array room for four values.
+            b'{' => size += 700,
+            b'[' => size += 160,
+            b',' | b':' => size += 64,
+            _ => {}
+        }
+    }
+    size
 }
 
 impl<T: Wire> Wire for Option<T> {
@@ -343,6 +385,21 @@ mod tests {
         ] {
             let decoded = Decoder::new(&message, 1000, None).finish::<Vec<String>>();
             assert!(decoded.unwrap_err().to_string().contains(error), "{error}");
+        }
+    }
+
+    #[test]
+    fn json_texts_of_message_share_one_budget() {
+        let objects = format!(" [{}0]", r#"{"":0},"#.repeat(50_000));
+        let quoted = serde_json::to_string(&[&objects]).unwrap();
+        for (texts, is_accepted) in [
+            (vec![objects.clone()], true),
+            (vec![objects.clone(); 2], false),
+            (vec![quoted; 2], true),
+            (vec![format!("text {objects}"); 2], true),
+        ] {
+            let decoded = Decoder::new(&bytes_of(&texts), 1 << 20, None).finish::<Vec<String>>();
+            assert_eq!(decoded.is_ok(), is_accepted, "{}", &texts[0][..20]);
         }
     }
 
