@@ -9,7 +9,8 @@ use runtime_engine::{CompileLimits, SubprocessJob};
 use runtime_language::jinja;
 use runtime_language::jinja::{RenderOutput, RenderRequest};
 
-const RENDER_JOB: SubprocessJob = SubprocessJob { argument: "\u{1}jinja", max_input: 256 << 20 };
+const RENDER_JOB: SubprocessJob =
+    SubprocessJob { argument: "\u{1}jinja", max_input: 256 << 20, max_result: |_| 512 << 20 };
 
 /// Time that all templates of a manifest may take together.
 const TOTAL_RENDER_TIMEOUT: Duration = Duration::from_secs(120);

@@ -10,9 +10,6 @@ use std::time::Duration;
 #[cfg(target_os = "linux")]
 const CPU_GRACE_SECONDS: u64 = 10;
 
-/// Maximum size of compiled code, in bytes. The code cache has the same limit.
-pub(super) const MAX_CODE_BYTES: u64 = 512 << 20;
-
 /// Resource limits for compiling one component.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CompileLimits {

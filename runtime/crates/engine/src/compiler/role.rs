@@ -20,10 +20,16 @@ pub struct SubprocessJob {
     pub argument: &'static str,
     /// Maximum size of the input, in bytes.
     pub max_input: u64,
+    /// Returns the maximum size of the result for an input of this size, in bytes.
+    pub max_result: fn(u64) -> u64,
 }
 
-pub(super) const COMPILE: SubprocessJob =
-    SubprocessJob { argument: "\u{1}compile", max_input: MAX_COMPONENT_BYTES as u64 };
+pub(super) const COMPILE: SubprocessJob = SubprocessJob {
+    argument: "\u{1}compile",
+    max_input: MAX_COMPONENT_BYTES as u64,
+    // Machine code has about four times the size of its component. The main process keeps it.
+    max_result: |input| (8 * input + (8 << 20)).min(256 << 20),
+};
 
 /// Kind of an answer that holds the result.
 pub(super) const ANSWER_RESULT: u8 = 1;

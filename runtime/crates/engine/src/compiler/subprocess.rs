@@ -9,7 +9,7 @@ use host_access::text::escape;
 use host_base::subprocess::OwnedChild;
 use runtime_model::digest::ComponentDigest;
 
-use super::limits::{CompileLimits, MAX_CODE_BYTES};
+use super::limits::CompileLimits;
 use super::role::{ANSWER_ERROR, ANSWER_RESULT, MAX_ERROR_BYTES, SubprocessJob};
 use crate::error::EngineError;
 
@@ -51,8 +51,9 @@ pub(super) fn run(
     let mut input = compiler.0.stdin.take().expect("stdin is a pipe");
     let mut output = compiler.0.stdout.take().expect("stdout is a pipe");
     let (sender, answer) = mpsc::channel();
+    let max_result = (job.max_result)(bytes.len() as u64);
     // The thread ends with the compiler, which the return from this function kills.
-    thread::spawn(move || sender.send(read_answer(&mut output)));
+    thread::spawn(move || sender.send(read_answer(&mut output, max_result)));
     // The compiler reads all input before it writes. If it has already ended, the code below
     // reports that.
     let _ = input.write_all(bytes);
@@ -72,6 +73,9 @@ pub(super) fn run(
             "reading the compiled code",
             io::Error::other(describe_exit(status)),
         )),
+        Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {
+            Err(CompilerFailure::Limit(format!("{} MiB for its result", max_result >> 20)))
+        }
         Err(error) => Err(failure_from_status(status, limits, error)),
     }
 }
@@ -101,17 +105,15 @@ pub(super) fn this_program() -> PathBuf {
     std::env::current_exe().unwrap_or_default()
 }
 
-fn read_answer(from: &mut impl Read) -> io::Result<(u8, Vec<u8>)> {
+fn read_answer(from: &mut impl Read, max_result: u64) -> io::Result<(u8, Vec<u8>)> {
     let mut kind = [0];
     let mut length = [0; 8];
     from.read_exact(&mut kind)?;
     from.read_exact(&mut length)?;
     let length = u64::from_le_bytes(length);
-    let most = if kind == [ANSWER_RESULT] { MAX_CODE_BYTES } else { MAX_ERROR_BYTES as u64 };
+    let most = if kind == [ANSWER_RESULT] { max_result } else { MAX_ERROR_BYTES as u64 };
     if length > most {
-        return Err(io::Error::other(format!(
-            "the output of {length} bytes exceeds the limit of {most}"
-        )));
+        return Err(io::ErrorKind::FileTooLarge.into());
     }
     let mut bytes = Vec::new();
     from.take(length).read_to_end(&mut bytes)?;

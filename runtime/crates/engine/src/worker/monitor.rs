@@ -33,7 +33,8 @@ const MAX_REASON_BYTES: usize = 16 << 10;
 /// The code of a foreign module, and its idle workers. The main process never looks into the code.
 pub(crate) struct ForeignCode {
     executable: PathBuf,
-    program: WorkerProgram,
+    /// The message with the [`WorkerProgram`], which all workers get.
+    program: Vec<u8>,
     /// The imports are those that the first worker has reported, and no worker can call others.
     pub(crate) interfaces: Interfaces,
     /// Stands for the `work` of each check, which stays in the worker.
@@ -55,7 +56,9 @@ impl ForeignCode {
     ) -> Result<Self, EngineError> {
         let mut worker = start_confined(&executable, DEFINITION_MEMORY_BYTES)
             .map_err(|source| EngineError::Worker { digest, source })?;
-        let program = compile()?;
+        let (is_declared, program) = compile().map(|program| {
+            (program.declared.is_some(), Encoder::new().with(&program).into_message())
+        })?;
 
         let invalid = |source| EngineError::invalid(digest, source);
         let (outline, linked) = match send_program(&mut worker, &program).map_err(invalid)? {
@@ -66,7 +69,7 @@ impl ForeignCode {
                 return Err(EngineError::Declared(lines.join("\n")));
             }
         };
-        let interfaces = outline.check(digest, program.declared.is_some())?;
+        let interfaces = outline.check(digest, is_declared)?;
         linked.map_err(|reason| EngineError::IncompatibleWorld {
             digest,
             source: reason_of(&reason),
@@ -107,17 +110,16 @@ fn load_allowance() -> Allowance {
 /// Returns a worker that has confined itself. It has seen no foreign input, so its answer is true.
 fn start_confined(executable: &std::path::Path, memory_bytes: usize) -> io::Result<WorkerProcess> {
     let mut worker = WorkerProcess::start(executable, memory_bytes)?;
-    let answer = worker.exchange(Encoder::new(), load_allowance()).map_err(io::Error::other)?;
+    let answer = worker
+        .exchange(&Encoder::new().into_message(), load_allowance())
+        .map_err(io::Error::other)?;
     let confined: Result<(), String> =
         Decoder::new(&answer, MAX_REASON_BYTES, None).finish().map_err(io::Error::other)?;
     confined.map(|()| worker).map_err(io::Error::other)
 }
 
-fn send_program(
-    worker: &mut WorkerProcess,
-    program: &WorkerProgram,
-) -> wasmtime::Result<LoadReply> {
-    let answer = worker.exchange(Encoder::new().with(program), load_allowance())?;
+fn send_program(worker: &mut WorkerProcess, program: &[u8]) -> wasmtime::Result<LoadReply> {
+    let answer = worker.exchange(program, load_allowance())?;
     Decoder::new(&answer, MAX_MESSAGE_BYTES, None).finish()
 }
 
@@ -195,7 +197,9 @@ impl<S: HostState> WorkerInstance<S> {
 
         let mut outgoing = request;
         loop {
-            let message = worker.exchange(outgoing, self.allowance(&start)).map_err(into_error)?;
+            let message = worker
+                .exchange(&outgoing.into_message(), self.allowance(&start))
+                .map_err(into_error)?;
             let mut incoming = self.decoder(&message);
             let (usage, reply) = Wire::decode(&mut incoming)?;
             self.state.limiter().record(usage);

@@ -1,6 +1,6 @@
 //! A worker as the main process sees it: a child that is killed when it takes too long.
 
-use std::io::{self, BufReader};
+use std::io::{self, BufReader, Write as _};
 use std::path::Path;
 use std::process::{ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use host_base::subprocess::OwnedChild;
 
 use super::serve::ROLE_ARGUMENT;
-use super::wire::{self, Encoder};
+use super::wire;
 use crate::limits::HOSTCALL_BYTES;
 
 /// Maximum size of a worker's message, and of the values in it, in bytes. wasmtime stops an honest
@@ -85,7 +85,7 @@ impl WorkerProcess {
     /// Sends `message`, and returns the worker's next message. After an error, the worker has ended.
     pub(super) fn exchange(
         &mut self,
-        message: Encoder,
+        message: &[u8],
         allowance: Allowance,
     ) -> Result<Vec<u8>, WorkerFailure> {
         if Instant::now() >= allowance.until {
@@ -94,7 +94,7 @@ impl WorkerProcess {
         }
 
         self.set_allowance(Some(allowance));
-        let sent = message.send(&mut self.input);
+        let sent = self.input.write_all(message);
         let reply = sent.and_then(|()| wire::receive(&mut self.output, MAX_MESSAGE_BYTES));
         self.set_allowance(None);
 

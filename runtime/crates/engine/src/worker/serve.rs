@@ -1,7 +1,7 @@
 //! The worker process: confines itself, loads one module, and runs the calls of the main process.
 
 use std::ffi::OsString;
-use std::io;
+use std::io::{self, Write as _};
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -106,7 +106,9 @@ fn receive() -> io::Result<Vec<u8>> {
 }
 
 fn send(message: Encoder) -> io::Result<()> {
-    message.send(&mut io::stdout().lock())
+    let mut output = io::stdout().lock();
+    output.write_all(&message.into_message())?;
+    output.flush()
 }
 
 fn failure(error: &wasmtime::Error) -> Reply {

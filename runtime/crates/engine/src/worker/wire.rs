@@ -3,7 +3,7 @@
 //! Both ends are the same program, so the encoding has no version and no type tags. A worker may
 //! be hostile, so the decoder has a budget for all that it allocates.
 
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 
 use wasmtime::component::{Resource, ResourceAny};
 use wasmtime::{Result, bail, ensure};
@@ -55,11 +55,14 @@ impl Encoder {
         self
     }
 
-    pub(super) fn send(mut self, to: &mut impl Write) -> io::Result<()> {
-        let length = u32::try_from(self.bytes.len() - LENGTH_BYTES).map_err(io::Error::other)?;
+    /// Returns the bytes to send.
+    ///
+    /// # Panics
+    /// If the message has 4 GiB, which the limits on code and on answers prevent.
+    pub(super) fn into_message(mut self) -> Vec<u8> {
+        let length = u32::try_from(self.bytes.len() - LENGTH_BYTES).expect("a message is small");
         self.bytes[..LENGTH_BYTES].copy_from_slice(&length.to_le_bytes());
-        to.write_all(&self.bytes)?;
-        to.flush()
+        self.bytes
     }
 }
 
@@ -358,8 +361,7 @@ mod tests {
     use super::*;
 
     fn bytes_of(value: &impl Wire) -> Vec<u8> {
-        let mut sent = Vec::new();
-        Encoder::new().with(value).send(&mut sent).unwrap();
+        let sent = Encoder::new().with(value).into_message();
         receive(&mut sent.as_slice(), usize::MAX).unwrap()
     }
 
