@@ -54,21 +54,22 @@ impl ForeignCode {
         digest: ComponentDigest,
         compile: impl FnOnce() -> Result<WorkerProgram, EngineError>,
     ) -> Result<Self, EngineError> {
-        let mut worker = start_confined(&executable, DEFINITION_MEMORY_BYTES)
+        let mut worker = start_confined(&executable, DEFINITION_MEMORY_BYTES, load_allowance())
             .map_err(|source| EngineError::Worker { digest, source })?;
         let (is_declared, program) = compile().map(|program| {
             (program.declared.is_some(), Encoder::new().with(&program).into_message())
         })?;
 
         let invalid = |source| EngineError::invalid(digest, source);
-        let (outline, linked) = match send_program(&mut worker, &program).map_err(invalid)? {
-            LoadReply::Loaded(loaded) => loaded,
-            LoadReply::InvalidCode(reason) => return Err(invalid(reason_of(&reason))),
-            LoadReply::InvalidDeclaration(errors) => {
-                let lines = host_access::terminal::block(&truncate(errors, MAX_REASON_BYTES));
-                return Err(EngineError::Declared(lines.join("\n")));
-            }
-        };
+        let (outline, linked) =
+            match send_program(&mut worker, &program, load_allowance()).map_err(invalid)? {
+                LoadReply::Loaded(loaded) => loaded,
+                LoadReply::InvalidCode(reason) => return Err(invalid(reason_of(&reason))),
+                LoadReply::InvalidDeclaration(errors) => {
+                    let lines = host_access::terminal::block(&truncate(errors, MAX_REASON_BYTES));
+                    return Err(EngineError::Declared(lines.join("\n")));
+                }
+            };
         let interfaces = outline.check(digest, is_declared)?;
         linked.map_err(|reason| EngineError::IncompatibleWorld {
             digest,
@@ -83,16 +84,20 @@ impl ForeignCode {
     }
 
     /// Returns an idle worker with this memory limit, or else a new one.
-    fn take_worker(&self, memory_bytes: usize) -> wasmtime::Result<WorkerProcess> {
+    fn take_worker(
+        &self,
+        memory_bytes: usize,
+        allowance: Allowance,
+    ) -> wasmtime::Result<WorkerProcess> {
         let mut idle = self.idle_workers.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(index) = idle.iter().rposition(|(limit, _)| *limit == memory_bytes) {
             return Ok(idle.swap_remove(index).1);
         }
         drop(idle);
 
-        let mut worker = start_confined(&self.executable, memory_bytes)
+        let mut worker = start_confined(&self.executable, memory_bytes, allowance)
             .map_err(|error| wasmtime::format_err!("cannot start a worker process: {error}"))?;
-        match send_program(&mut worker, &self.program)? {
+        match send_program(&mut worker, &self.program, allowance)? {
             LoadReply::Loaded((_, Ok(()))) => Ok(worker),
             _ => bail!("a new worker process cannot load the module"),
         }
@@ -108,18 +113,25 @@ fn load_allowance() -> Allowance {
 }
 
 /// Returns a worker that has confined itself. It has seen no foreign input, so its answer is true.
-fn start_confined(executable: &std::path::Path, memory_bytes: usize) -> io::Result<WorkerProcess> {
+fn start_confined(
+    executable: &std::path::Path,
+    memory_bytes: usize,
+    allowance: Allowance,
+) -> io::Result<WorkerProcess> {
     let mut worker = WorkerProcess::start(executable, memory_bytes)?;
-    let answer = worker
-        .exchange(&Encoder::new().into_message(), load_allowance())
-        .map_err(io::Error::other)?;
+    let answer =
+        worker.exchange(&Encoder::new().into_message(), allowance).map_err(io::Error::other)?;
     let confined: Result<(), String> =
         Decoder::new(&answer, MAX_REASON_BYTES, None).finish().map_err(io::Error::other)?;
     confined.map(|()| worker).map_err(io::Error::other)
 }
 
-fn send_program(worker: &mut WorkerProcess, program: &[u8]) -> wasmtime::Result<LoadReply> {
-    let answer = worker.exchange(program, load_allowance())?;
+fn send_program(
+    worker: &mut WorkerProcess,
+    program: &[u8],
+    allowance: Allowance,
+) -> wasmtime::Result<LoadReply> {
+    let answer = worker.exchange(program, allowance)?;
     Decoder::new(&answer, MAX_MESSAGE_BYTES, None).finish()
 }
 
@@ -155,7 +167,12 @@ impl<S: HostState> WorkerInstance<S> {
     }
 
     pub(crate) async fn instantiate(&mut self) -> wasmtime::Result<()> {
-        self.worker = Some(self.code.take_worker(self.worker_memory())?);
+        let allowance = match self.time_limit {
+            TimeLimit::Deadline(until) => Allowance { until, processor_time: None },
+            TimeLimit::ProcessorTime(_) => load_allowance(),
+        };
+        self.worker = Some(self.code.take_worker(self.worker_memory(), allowance)?);
+
         let request = Encoder::new().with(&Request::Instantiate(self.state.kind()));
         self.converse(request).await.map(drop)
     }
