@@ -28,7 +28,7 @@ impl CompilerFailure {
     pub(super) fn of(self, digest: ComponentDigest) -> EngineError {
         match self {
             Self::Invalid(reason) => {
-                EngineError::Invalid { digest, source: wasmtime::Error::msg(reason) }
+                EngineError::Invalid { digest, source: wasmtime::Error::msg(escape(&reason)) }
             }
             Self::Limit(limit) => EngineError::CompileLimitExceeded { digest, limit },
             Self::Compiler(failed_step, source) => {

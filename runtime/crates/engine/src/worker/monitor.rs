@@ -64,10 +64,12 @@ impl ForeignCode {
         let (outline, linked) =
             match send_program(&mut worker, &program, load_allowance()).map_err(invalid)? {
                 LoadReply::Loaded(loaded) => loaded,
-                LoadReply::InvalidCode(reason) => return Err(invalid(reason_of(&reason))),
-                LoadReply::InvalidDeclaration(errors) => {
+                LoadReply::InvalidDeclaration(errors) if is_declared => {
                     let lines = host_access::terminal::block(&truncate(errors, MAX_REASON_BYTES));
                     return Err(EngineError::Declared(lines.join("\n")));
+                }
+                LoadReply::InvalidCode(reason) | LoadReply::InvalidDeclaration(reason) => {
+                    return Err(invalid(reason_of(&reason)));
                 }
             };
         let interfaces = outline.check(digest, is_declared)?;
