@@ -49,9 +49,11 @@ pub(crate) fn run(arguments: &[OsString]) -> Option<ExitCode> {
 
     let dropped = confine::drop_privileges();
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
-    let thread = thread.spawn(move || serve(dropped, memory_bytes));
+    // Joining the thread would need a system call that the filter denies.
+    let (sender, ended) = std::sync::mpsc::channel();
+    let _ = thread.spawn(move || sender.send(serve(dropped, memory_bytes)));
     // Serving ends only with an error, which the main process notices or has caused.
-    let _ = thread.map(|thread| thread.join());
+    let _ = ended.recv();
     Some(ExitCode::FAILURE)
 }
 

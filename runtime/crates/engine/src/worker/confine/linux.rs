@@ -22,11 +22,8 @@ const STOP_SIGNALS: [Signal; 4] =
     [Signal::SIGHUP, Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM];
 
 /// Calls that are allowed with all arguments.
-const HARMLESS_CALLS: [c_long; 16] = [
+const HARMLESS_CALLS: [c_long; 13] = [
     libc::SYS_brk,
-    libc::SYS_clock_getres,
-    libc::SYS_clock_gettime,
-    libc::SYS_clock_nanosleep,
     libc::SYS_exit,
     libc::SYS_exit_group,
     libc::SYS_getrandom,
@@ -51,6 +48,10 @@ const LOADING_CALLS: [c_long; 7] = [
     libc::SYS_sched_getaffinity,
     libc::SYS_set_robust_list,
 ];
+
+/// Address space of a running worker beside its memory, in bytes. wasmtime reserves 4 GiB for each
+/// memory of an instance. The limit keeps the page tables small, which no other limit counts.
+const RESERVED_BYTES: u64 = 20 << 30;
 
 /// Allowed calls. A call without rules is always allowed, and otherwise one rule must match.
 type AllowedCalls = BTreeMap<c_long, Vec<SeccompRule>>;
@@ -109,18 +110,24 @@ pub(crate) fn restrict_to_loading() -> io::Result<()> {
 /// Allows only what running loaded code needs, and limits the process to `memory_bytes`.
 pub(crate) fn restrict_to_running(memory_bytes: u64) -> io::Result<()> {
     set_limit(Resource::Data, memory_bytes)?;
+    set_limit(Resource::As, memory_bytes.saturating_add(RESERVED_BYTES))?;
     // The limit above does not count the stack of the first thread, which only waits.
     set_limit(Resource::Stack, 0)?;
 
     // The limit counts writable memory. So no memory may lose that protection and keep its content.
     let writable = libc::PROT_READ | libc::PROT_WRITE;
     let mapping = |protection| {
-        let conditions = vec![is_private_memory()?, argument_is(2, !0, protection)?];
+        // The kernel does not check the limit for a mapping that replaces another one.
+        let is_new = argument_is(3, libc::MAP_FIXED, 0)?;
+        let conditions = vec![is_private_memory()?, is_new, argument_is(2, !0, protection)?];
         SeccompRule::new(conditions).map_err(io::Error::other)
     };
     let mut allowed = common_calls()?;
     allowed.insert(libc::SYS_mmap, vec![mapping(libc::PROT_NONE)?, mapping(writable)?]);
     allowed.insert(libc::SYS_mprotect, any_of(2, !0, &[writable])?);
+    // With a shared futex in the program's own code, two workers could talk to each other.
+    let private = libc::FUTEX_PRIVATE_FLAG;
+    allowed.insert(libc::SYS_futex, any_of(1, private, &[private])?);
     install(allowed)
 }
 
@@ -134,6 +141,10 @@ fn common_calls() -> io::Result<AllowedCalls> {
     allowed.insert(libc::SYS_write, any_of(0, !0, &[libc::STDOUT_FILENO])?);
     allowed.insert(libc::SYS_writev, any_of(0, !0, &[libc::STDOUT_FILENO])?);
     allowed.insert(libc::SYS_futex, any_of(1, libc::FUTEX_CMD_MASK, &futex_operations)?);
+    // Negative numbers are the clocks of other processes.
+    for call in [libc::SYS_clock_getres, libc::SYS_clock_gettime, libc::SYS_clock_nanosleep] {
+        allowed.insert(call, any_of(0, c_int::MIN, &[0])?);
+    }
     allowed.insert(libc::SYS_madvise, any_of(2, !0, &[libc::MADV_DONTNEED, libc::MADV_FREE])?);
     Ok(allowed)
 }

@@ -13,8 +13,9 @@ const MEMORY_BYTES: u64 = 256 << 20;
 
 /// Calls that lead out of the process. They get invalid arguments, so that the kernel would answer
 /// with another error than the filter does.
-const ESCAPES: [(&str, c_long); 24] = [
+const ESCAPES: [(&str, c_long); 25] = [
     ("bpf", libc::SYS_bpf),
+    ("clock of another process", libc::SYS_clock_gettime),
     ("clone", libc::SYS_clone),
     ("clone3", libc::SYS_clone3),
     ("connect", libc::SYS_connect),
@@ -42,9 +43,9 @@ const ESCAPES: [(&str, c_long); 24] = [
 
 /// Returns true unless the filter stops this call.
 #[expect(unsafe_code, reason = "the attacker makes raw system calls")]
-fn reaches_kernel(call: c_long, [first, second, third]: [c_long; 3]) -> bool {
+fn reaches_kernel(call: c_long, [first, second, third, fourth]: [c_long; 4]) -> bool {
     // SAFETY: each caller passes arguments that the kernel rejects.
-    unsafe { libc::syscall(call, first, second, third, -1, -1, -1) };
+    unsafe { libc::syscall(call, first, second, third, fourth, -1, -1) };
     io::Error::last_os_error().raw_os_error() != Some(libc::ENOSYS)
 }
 
@@ -61,7 +62,8 @@ fn child_run() {
         restrict_to_running(MEMORY_BYTES).unwrap();
     }
 
-    let read_only = [1, 1, libc::PROT_READ.into()];
+    let read_only = [1, 1, libc::PROT_READ.into(), 0];
+    let fixed = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED;
     let attacks = [
         ("open a file", File::open("/").is_ok()),
         ("make a socket", UnixDatagram::unbound().is_ok()),
@@ -70,8 +72,10 @@ fn child_run() {
         ("signal the parent", process::test_kill_process(parent).is_ok()),
         ("exceed the memory", Vec::<u8>::new().try_reserve(MEMORY_BYTES as usize).is_ok()),
         ("hide memory from the limit", reaches_kernel(libc::SYS_mprotect, read_only)),
+        ("replace a mapping", reaches_kernel(libc::SYS_mmap, [1, 0, 0, fixed.into()])),
+        ("share a futex", reaches_kernel(libc::SYS_futex, [1, libc::FUTEX_WAKE.into(), 0, 0])),
     ];
-    let calls = ESCAPES.map(|(name, call)| (name, reaches_kernel(call, [-1; 3])));
+    let calls = ESCAPES.map(|(name, call)| (name, reaches_kernel(call, [-1; 4])));
     for (name, _) in attacks.into_iter().chain(calls).filter(|(_, succeeded)| *succeeded) {
         println!("succeeded: {name}");
     }
@@ -94,7 +98,13 @@ fn native_code_cannot_leave_worker() {
     // A worker that compiles has a limit on its address space instead.
     assert_eq!(
         successful_attacks("loading"),
-        ["exceed the memory", "hide memory from the limit", "the end"]
+        [
+            "exceed the memory",
+            "hide memory from the limit",
+            "replace a mapping",
+            "share a futex",
+            "the end"
+        ]
     );
     // A container or an old kernel may lack some of the calls.
     assert!(successful_attacks("none").len() > 25, "the attacks must work without confinement");
