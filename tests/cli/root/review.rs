@@ -45,6 +45,11 @@ resource "exec" "triggered" {
   meta { subscribe = [file.keys] }
 }
 
+resource "file" "copy" {
+  path        = "/srv/public"
+  node_source = "/srv/keep"
+}
+
 resource "exec" "waiting" {
   command      = ["/bin/rm", "-r", "/srv/pages"]
   refresh_only = true
@@ -75,6 +80,7 @@ fn plan_shows_each_command_that_is_new_or_due() {
         .replace("AAAAada ada", "AAAAeve eve")
         .replace(r#""-e", "/srv/keep""#, r#""-e", "/srv""#)
         .replace(r#", b = "b\n""#, "");
+    node.write("root/srv/keep", "kept\n");
     compile(&node, &format!("{edited}{HIDDEN_STEPS}"));
     assert_snapshot!(node.run(&["plan", "site.wasm.tar"]), @r#"
     exit 0
@@ -105,6 +111,11 @@ fn plan_shows_each_command_that_is_new_or_due() {
       = file.same is unchanged
           health check as root: /bin/touch /srv/by-check
 
+      + file.copy will be created: /srv/public
+          content:
+            +kept
+          log: the content is a copy of `/srv/keep`
+
       = exec.waiting is unchanged
           later command as root: /bin/rm -r /srv/pages
 
@@ -123,12 +134,12 @@ fn plan_shows_each_command_that_is_new_or_due() {
       runs: exec.old as root: /bin/sh -c 'rm /srv/old'
       no undo: exec.triggered, exec.old
       unknown: what the commands change
-    plan: 2 to update, 1 to delete, 1 to refresh, 3 unchanged
+    plan: 1 to create, 2 to update, 1 to delete, 1 to refresh, 3 unchanged
     "#);
     assert_snapshot!(node.run(&["plan", "site.wasm.tar", "--markdown", "--only", "file.keys"]), @"
     exit 0
     --- stdout
-    ### `site`: plan: 1 to update, 6 skipped
+    ### `site`: plan: 1 to update, 7 skipped
 
     ```diff
     to review:

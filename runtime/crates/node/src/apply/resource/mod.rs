@@ -328,6 +328,10 @@ impl<'a> ResourceTurn<'a> {
             }
         }
 
+        if self.run.mode == RunMode::Noop && attempt.host().node_source.is_some() {
+            self.name_copied_file();
+        }
+
         let mut earlier_change = None;
         let is_copy = attempt.host().node_source.is_some() && self.has_changed_source();
         if self.follows_overlapping_deletion() {
@@ -372,6 +376,22 @@ impl<'a> ResourceTurn<'a> {
             LogEntry::Warning(text) => warnings.insert(text.clone()),
             LogEntry::Info(_) => true,
         });
+    }
+
+    /// A private file has no diff, so without its path a reviewer would not know what is copied.
+    fn name_copied_file(&mut self) {
+        if self.report.changes.is_empty() {
+            return;
+        }
+
+        let desired = self.resolved.desired.json();
+        let is_declared = |path: &String| {
+            desired.as_object().is_some_and(|state| state.values().any(|value| value == path))
+        };
+        let effects = self.resolved.resource().effects.iter();
+        let read = effects.filter(|effect| effect.actions == ["read"]);
+        let sources = read.map(|effect| effect.key.to_string()).filter(is_declared);
+        self.inform(sources.map(|path| format!("the content is a copy of `{path}`")));
     }
 
     fn has_changed_source(&self) -> bool {
