@@ -121,6 +121,14 @@ fn files_of_each_release_are_read() {
         assert_plan_is_empty_and_undo_works(&unpack(node(), &archive));
 
         let node = unpack(node(), &archive);
+        let query = |line: &str| {
+            stdout(&mut command(&node, &format!("{line} --root root --state-dir {STATE}")))
+        };
+        let history = query("history");
+        let (run, _) = history.lines().last().unwrap().split_once(' ').unwrap();
+        let report = query(&format!("show {run}"));
+        assert!(report.contains("file.old deleted") && report.contains("+second"), "{report}");
+
         node.write("root/etc/motd", "drift");
         node.write("agent.hcl", format!("from = {:?}\n", node.path("stable")));
         stdout(&mut command(&node, &format!("agent run --config agent.hcl {ON_NODE}")));
