@@ -153,7 +153,12 @@ impl log::Host for DefinitionState {
 impl VisibleDeclaration {
     fn children(&mut self, block: &str) -> Result<&[ChildBlock], ParameterError> {
         if !self.children.contains_key(block) {
-            self.children.insert(block.to_owned(), self.parameters.children(block)?);
+            let children = self.parameters.children(block)?;
+            // A guest can ask for any number of names that no block has.
+            if children.is_empty() {
+                return Ok(&[]);
+            }
+            self.children.insert(block.to_owned(), children);
         }
         Ok(&self.children[block])
     }
