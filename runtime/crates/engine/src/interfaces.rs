@@ -36,7 +36,7 @@ const DEFINITION_IMPORTS: [&str; 2] = ["runtime:module/parameters", "runtime:mod
 /// Exports that each resource type has.
 const TYPE_EXPORTS: [&str; 2] = ["runtime:module/definition", "runtime:module/lifecycle"];
 
-/// Exports that each provider has. The last tells a provider from a type.
+/// Exports that each provider has. Only a provider exports `provider-lifecycle`.
 const PROVIDER_EXPORTS: [&str; 2] =
     ["runtime:module/options-definition", "runtime:module/provider-lifecycle"];
 

@@ -94,7 +94,7 @@ pub(crate) fn stored(
     Ok(stored)
 }
 
-/// Tells each row which commands its health checks have had in the last apply.
+/// Adds to each row the commands that its health checks ran in the last apply.
 pub(crate) fn add_to_rows(request: &NodeRequest, catalog: &Catalog, rows: &mut [Row]) {
     let mut all: ChecksByOwner = read_json(&request.state_dir.join(FILE_NAME)).unwrap_or_default();
     let mut stored: BTreeMap<_, _> = all.remove(&catalog.owner).into_iter().flatten().collect();
