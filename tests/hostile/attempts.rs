@@ -47,6 +47,8 @@ pub fn engine() -> &'static Engine {
 /// Returns the hostile guest, compiled once.
 pub fn hostile() -> &'static Module {
     static MODULE: OnceLock<Module> = OnceLock::new();
+    // Each attack stands for a run of its own.
+    engine().renew_budgets();
     MODULE.get_or_init(|| engine().load(guests::HOSTILE).unwrap())
 }
 

@@ -172,6 +172,10 @@ pub enum Fault {
     Memory { limit: usize },
     #[error("exceeded the limit of {limit} table elements")]
     Table { limit: usize },
+    #[error("its answers for all resources together exceed the limit of {} MiB", limit >> 20)]
+    AllAnswers { limit: usize },
+    #[error("its definitions for all resources together exceed the limit of {limit_s} s")]
+    AllDefinitions { limit_s: u64 },
     #[error("stack overflow")]
     Stack,
     /// A definition function called an import other than the declaration and the catalog.
@@ -203,6 +207,8 @@ impl Fault {
             Self::Deadline { limit_ms } => Some(format!("deadline {limit_ms}ms")),
             Self::Memory { limit } => Some(format!("memory {limit}B")),
             Self::Table { limit } => Some(format!("table elements {limit}")),
+            Self::AllAnswers { limit } => Some(format!("all answers {limit}B")),
+            Self::AllDefinitions { limit_s } => Some(format!("all definitions {limit_s}s")),
             Self::Stack => Some(format!("stack {}B", super::limits::WASM_STACK_BYTES)),
             Self::Impure { .. }
             | Self::NotIdentity { .. }
@@ -218,6 +224,9 @@ impl Fault {
             Self::Deadline { .. } => Some(Self::DEADLINE_HINT.into()),
             Self::Memory { .. } => {
                 Some("increase `limits { memory }` in the module's policy rule if the module may use more".into())
+            }
+            Self::AllAnswers { .. } | Self::AllDefinitions { .. } => {
+                Some("move some resources of this type to another manifest, and tell the module's author".into())
             }
             Self::Impure { .. } => Some("pass the value as an attribute, or read facts in the manifest".into()),
             Self::Table { .. }

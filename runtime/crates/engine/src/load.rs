@@ -126,6 +126,20 @@ impl Engine {
         loaded.retain(|digest, _| self.is_builtin(*digest));
     }
 
+    /// Begins the next run: each foreign module gets its whole budget of time and answers again.
+    pub fn renew_budgets(&self) {
+        let loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        for component in loaded.values() {
+            let code = match component {
+                LoadedComponent::Type(module) => module.code(),
+                LoadedComponent::Provider(provider) => provider.code(),
+            };
+            if let Code::Foreign(code) = code {
+                code.renew_budget();
+            }
+        }
+    }
+
     fn load_once(
         &self,
         digest: ComponentDigest,
@@ -154,8 +168,7 @@ impl Engine {
             check_size_and_kind(digest, bytes)?;
         }
 
-        let executable = self.compiler.program(digest)?.clone();
-        let code = ForeignCode::load(&self.wasmtime, executable, digest, || {
+        let code = ForeignCode::load(self, digest, || {
             let code = match declared {
                 Some(_) => self.interpreter_code()?,
                 None => self.foreign_code(digest, bytes)?,

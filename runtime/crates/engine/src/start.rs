@@ -54,12 +54,15 @@ impl SharedEngine {
     /// Returns the running engine. Starts one with `options` if there is none, or if the running
     /// engine has slots for fewer attempts or trusts other modules. For the other options, the first
     /// caller decides.
+    ///
+    /// Each compilation and each run begins here, so this also renews the budgets of foreign modules.
     pub fn get_or_start(&self, options: EngineOptions) -> Result<Engine, EngineError> {
         let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match &*running {
             Some(engine)
                 if engine.attempts >= options.attempts && engine.builtins == options.builtins =>
             {
+                engine.renew_budgets();
                 Ok(engine.clone())
             }
             _ => Ok(running.insert(Engine::new(options)?).clone()),

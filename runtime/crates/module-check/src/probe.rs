@@ -230,6 +230,7 @@ pub(super) fn broken_rule(error: &GuestCallError) -> ContractRule {
         (Fault::Deadline { .. } | Fault::Memory { .. } | Fault::Table { .. } | Fault::Stack, _) => {
             ContractRule::LimitsKept
         }
+        (Fault::AllAnswers { .. } | Fault::AllDefinitions { .. }, _) => ContractRule::LimitsKept,
         (Fault::NotIdentity { .. }, _) => ContractRule::IdentityReads,
         (Fault::Trap { .. } | Fault::Panic { .. }, _) => ContractRule::NeverTraps,
         (Fault::ContractViolation { .. }, "validate") => ContractRule::ValidateSemantics,

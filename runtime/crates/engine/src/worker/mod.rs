@@ -4,8 +4,9 @@
 //! module, and passes each import to the main process. There, the host functions authorise the call
 //! as they do for a built-in module. The main process trusts nothing that a worker sends.
 //!
-//! `serve` and `confine` run in the worker. `process` and `monitor` run in the main process.
+//! `serve` and `confine` run in the worker. `process`, `monitor` and `budget` run in the main process.
 
+mod budget;
 pub(crate) mod confine;
 mod monitor;
 mod process;

@@ -10,14 +10,16 @@ use runtime_model::digest::ComponentDigest;
 use wasmtime::component::{Resource, ResourceAny};
 use wasmtime::{Store, Trap, bail};
 
+use super::budget::{FREE_ANSWER_BYTES, RunBudget};
 use super::process::{Allowance, MAX_MESSAGE_BYTES, WorkerFailure, WorkerProcess};
 use super::protocol::{Export, IMPORTS, InstanceKind, LoadReply, Reply, Request, WorkerProgram};
 use super::wire::{Decoder, Encoder, Wire};
 use crate::definition::DEFINITION_MEMORY_BYTES;
 use crate::error::{EngineError, Fault};
 use crate::instance::HostState;
-use crate::interfaces::Interfaces;
+use crate::interfaces::{Interfaces, unversioned};
 use crate::limits::Usage;
+use crate::start::Engine;
 use crate::{clock, fault};
 
 /// Time that a worker may take to start and to load its code.
@@ -41,6 +43,7 @@ pub(crate) struct ForeignCode {
     work: ResourceAny,
     /// Each with the memory limit that it was started for.
     idle_workers: Mutex<Vec<(usize, WorkerProcess)>>,
+    budget: RunBudget,
 }
 
 impl ForeignCode {
@@ -49,11 +52,11 @@ impl ForeignCode {
     /// # Errors
     /// If the worker cannot be confined, `compile` is not called.
     pub(crate) fn load(
-        engine: &wasmtime::Engine,
-        executable: PathBuf,
+        engine: &Engine,
         digest: ComponentDigest,
         compile: impl FnOnce() -> Result<WorkerProgram, EngineError>,
     ) -> Result<Self, EngineError> {
+        let executable = engine.compiler.program(digest)?.clone();
         let mut worker = start_confined(&executable, DEFINITION_MEMORY_BYTES, load_allowance())
             .map_err(|source| EngineError::Worker { digest, source })?;
         let (is_declared, program) = compile().map(|program| {
@@ -78,11 +81,18 @@ impl ForeignCode {
             source: reason_of(&reason),
         })?;
 
-        let work =
-            ResourceAny::try_from_resource(Resource::<()>::new_own(0), Store::new(engine, ()));
+        let work = ResourceAny::try_from_resource(
+            Resource::<()>::new_own(0),
+            Store::new(&engine.wasmtime, ()),
+        );
         let work = work.map_err(EngineError::Start)?;
         let idle_workers = Mutex::new(vec![(DEFINITION_MEMORY_BYTES, worker)]);
-        Ok(Self { executable, program, interfaces, work, idle_workers })
+        let budget = RunBudget::new(engine.definition_deadline);
+        Ok(Self { executable, program, interfaces, work, idle_workers, budget })
+    }
+
+    pub(crate) fn renew_budget(&self) {
+        self.budget.renew();
     }
 
     /// Returns an idle worker with this memory limit, or else a new one.
@@ -152,6 +162,8 @@ struct CallStart {
     own_time: Duration,
     worker_time: Duration,
     excused_time: Duration,
+    /// Time that all further definitions of the module may take.
+    time_left: Duration,
 }
 
 /// An instance in a worker. The state of its host functions stays in the main process.
@@ -161,22 +173,32 @@ pub(crate) struct WorkerInstance<S: HostState> {
     pub(crate) time_limit: TimeLimit,
     /// `None` during a call, so that a worker whose call fails is killed.
     worker: Option<WorkerProcess>,
+    /// Size of an answer that needs nothing more from the budget, in bytes.
+    covered_bytes: usize,
 }
 
 impl<S: HostState> WorkerInstance<S> {
     pub(crate) fn new(code: Arc<ForeignCode>, state: S, time_limit: TimeLimit) -> Self {
-        Self { code, state, time_limit, worker: None }
+        Self { code, state, time_limit, worker: None, covered_bytes: FREE_ANSWER_BYTES }
     }
 
     pub(crate) async fn instantiate(&mut self) -> wasmtime::Result<()> {
-        let allowance = match self.time_limit {
-            TimeLimit::Deadline(until) => Allowance { until, processor_time: None },
-            TimeLimit::ProcessorTime(_) => load_allowance(),
-        };
-        self.worker = Some(self.code.take_worker(self.worker_memory(), allowance)?);
+        self.worker = Some(match self.time_limit {
+            TimeLimit::Deadline(until) => {
+                let allowance = Allowance { until, processor_time: None };
+                self.code.take_worker(self.worker_memory(), allowance)?
+            }
+            TimeLimit::ProcessorTime(_) => {
+                self.code.budget.definition_time_left()?;
+                let started = Instant::now();
+                let worker = self.code.take_worker(self.worker_memory(), load_allowance());
+                self.code.budget.spend_definition_time(started.elapsed());
+                worker?
+            }
+        });
 
         let request = Encoder::new().with(&Request::Instantiate(self.state.kind()));
-        self.converse(request).await.map(drop)
+        self.request(request).await.map(drop)
     }
 
     pub(crate) async fn call<P: Wire, R: Wire>(
@@ -185,11 +207,40 @@ impl<S: HostState> WorkerInstance<S> {
         arguments: P,
     ) -> wasmtime::Result<R> {
         let request = Encoder::new().with(&Request::Call(export.number)).with(&arguments);
-        let message = self.converse(request).await?;
+        let message = self.request(request).await?;
+        self.decode_answer(&message).inspect_err(|_| self.worker = None)
+    }
 
-        let mut reply = self.decoder(&message);
-        let result = <(Usage, Reply)>::decode(&mut reply).and_then(|_| reply.finish());
-        result.inspect_err(|_| self.worker = None)
+    fn decode_answer<R: Wire>(&mut self, message: &[u8]) -> wasmtime::Result<R> {
+        let mut reply = self.decoder(message);
+        <(Usage, Reply)>::decode(&mut reply)?;
+        let (answer, size) = reply.finish_with_size()?;
+
+        // Only the largest answer of an instance counts. A run keeps few of them, while most calls
+        // return the answer of the call before with a small change.
+        self.code.budget.take_answer_bytes(size.saturating_sub(self.covered_bytes))?;
+        self.covered_bytes = self.covered_bytes.max(size);
+        Ok(answer)
+    }
+
+    /// Has the worker serve a request, and charges the time of a definition to the budget.
+    async fn request(&mut self, request: Encoder) -> wasmtime::Result<Vec<u8>> {
+        if let TimeLimit::Deadline(_) = self.time_limit {
+            return self.converse(request, Duration::MAX).await;
+        }
+
+        let time_left = self.code.budget.definition_time_left()?;
+        let started = Instant::now();
+        let excused = self.state.excused_time();
+        let message = self.converse(request, time_left).await;
+
+        let excused = self.state.excused_time().saturating_sub(excused);
+        self.code.budget.spend_definition_time(started.elapsed().saturating_sub(excused));
+        if message.is_err() {
+            // The budget may have ended the call before its own limit.
+            self.code.budget.definition_time_left()?;
+        }
+        message
     }
 
     /// Returns the memory limit of the worker. Small limits share the workers of definitions.
@@ -205,13 +256,18 @@ impl<S: HostState> WorkerInstance<S> {
     }
 
     /// Sends a request, and serves imports until the worker returns. Returns that last message.
-    async fn converse(&mut self, request: Encoder) -> wasmtime::Result<Vec<u8>> {
+    async fn converse(
+        &mut self,
+        request: Encoder,
+        time_left: Duration,
+    ) -> wasmtime::Result<Vec<u8>> {
         let Some(mut worker) = self.worker.take() else { bail!("the instance failed before") };
         let start = CallStart {
             instant: Instant::now(),
             own_time: clock::processor_time(),
             worker_time: worker.processor_time(),
             excused_time: self.state.excused_time(),
+            time_left,
         };
 
         let mut outgoing = request;
@@ -243,10 +299,15 @@ impl<S: HostState> WorkerInstance<S> {
     }
 
     async fn serve(&mut self, number: usize, arguments: Decoder<'_>) -> wasmtime::Result<Encoder> {
+        let Some((interface, _)) = IMPORTS.get(number) else {
+            bail!("the worker called a function that does not exist");
+        };
         // Loading has refused the interfaces that are for built-in types, by this same list.
-        let is_imported = |(interface, _): &(&str, _)| self.code.interfaces.imports(interface);
-        if !IMPORTS.get(number).is_some_and(is_imported) {
-            bail!("the worker called a function that its module does not import");
+        if !self.code.interfaces.imports(interface) {
+            bail!(
+                "the worker called `{}`, which its module does not import",
+                unversioned(interface)
+            );
         }
         self.state.serve(number, arguments).await
     }
@@ -261,7 +322,7 @@ impl<S: HostState> WorkerInstance<S> {
         let served = clock::processor_time().saturating_sub(start.own_time + excused);
         match limit.checked_sub(served) {
             Some(left) => Allowance {
-                until: start.instant + limit * WAITING_FACTOR + excused,
+                until: start.instant + (limit * WAITING_FACTOR).min(start.time_left) + excused,
                 processor_time: Some(start.worker_time + left),
             },
             None => Allowance { until: start.instant, processor_time: None },

@@ -108,6 +108,15 @@ impl<'m> Decoder<'m> {
         Ok(value)
     }
 
+    /// Decodes the last value of the message. Also returns the bytes that its lists, strings and
+    /// parsed JSON take.
+    pub(super) fn finish_with_size<T: Wire>(mut self) -> Result<(T, usize)> {
+        let left = self.budget + self.json_budget;
+        let value = T::decode(&mut self)?;
+        let size = left - self.budget - self.json_budget;
+        self.finish().map(|()| (value, size))
+    }
+
     fn take(&mut self, count: usize) -> Result<&'m [u8]> {
         match self.bytes.split_off(..count) {
             Some(bytes) => Ok(bytes),
