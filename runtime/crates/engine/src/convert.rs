@@ -263,6 +263,7 @@ pub(super) fn compiled(from: wit::Compiled) -> Result<CompiledDeclaration, Strin
 /// Converts asset requests. Each must have its own slot.
 pub(super) fn asset_requests(from: Vec<wit::AssetRequest>) -> Result<Vec<AssetRequest>, String> {
     check_count("assets", from.len())?;
+    check_names("the slot of an asset", from.iter().map(|asset| &asset.slot))?;
     let assets = from.into_iter().map(asset_request).collect::<Result<Vec<_>, _>>()?;
     let mut slots: Vec<&str> = assets.iter().map(|asset| asset.slot.as_str()).collect();
     slots.sort_unstable();
@@ -295,6 +296,10 @@ pub(super) fn validated(
 ) -> Result<ValidatedState, String> {
     check_count("capabilities", from.capabilities.len())?;
     check_count("prerequisites", from.prerequisites.len())?;
+    check_names(
+        "a capability or prerequisite",
+        from.capabilities.iter().chain(&from.prerequisites),
+    )?;
     check_count("programs", from.queries.len() + from.runs.len())?;
     if !(1..=MAX_TIMEOUT_MS).contains(&from.timeout_ms) {
         return Err(format!(
@@ -382,6 +387,14 @@ fn command_effect(from: wit::CommandEffect) -> Result<CommandEffect, String> {
         marks: from.marks.iter().map(short).collect(),
         undo_paths: from.undo_paths.map(sorted),
     })
+}
+
+/// Fails if a name is too long for the messages that quote it.
+fn check_names<'t>(what: &str, mut names: impl Iterator<Item = &'t String>) -> Result<(), String> {
+    if names.any(|name| name.len() > MAX_MESSAGE_CHARS) {
+        return Err(format!("{what} exceeds the limit of {MAX_MESSAGE_CHARS} bytes"));
+    }
+    Ok(())
 }
 
 /// Fails if the texts together are larger than a desired state can be.
