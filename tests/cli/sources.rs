@@ -199,12 +199,16 @@ fn fetch_pins_download_without_checksum() {
 }
 
 #[test]
-fn module_gets_only_declared_files() {
+fn module_gets_only_declared_sources() {
     let (node, server) = stage("/pub/a");
     node.write("private", "words");
-    node.write(
-        "site.hcl",
-        "resource \"multi_asset\" \"it\" {\npath = \"/srv/it\"\nfirst = \"private \"\n}\n",
-    );
-    assert!(compile_output(&node, &server, &[]).contains("which its declaration does not name"));
+    let allowed = format!("--set=allow_urls={}", server.address("/pub/"));
+
+    // The module trims the value.
+    for source in ["private".to_owned(), server.address("/pub/a")] {
+        let attributes = format!("path = \"/srv/it\"\nfirst = \"{source} \"");
+        node.write("site.hcl", format!("resource \"multi_asset\" \"it\" {{\n{attributes}\n}}\n"));
+        let output = compile_output(&node, &server, &[&allowed, "--set=ca_file=ca.pem"]);
+        assert!(output.contains("which its declaration does not name"), "{output}");
+    }
 }

@@ -199,17 +199,13 @@ impl<'c> Compilation<'c> {
                 self.content(&self.path(path), request.checksum)?
             }
             RequestedContent::Local(path) => {
-                // Otherwise a module could read any file beside the manifest.
-                let declared = self.attributes.read_path(&self.path(&request.attribute));
-                if !matches!(declared, Ok(Some(Json::String(declared))) if declared == *path) {
-                    let path = host_access::text::escape(&host_access::text::truncate(path, 200));
-                    let what =
-                        format!("requests the file `{path}`, which its declaration does not name");
-                    return Err(self.broken(what));
-                }
+                self.require_declared(request, "file", path)?;
                 self.local_origin(path, &span)?
             }
-            RequestedContent::Url(address) => AssetOrigin::Url(address.clone()),
+            RequestedContent::Url(address) => {
+                self.require_declared(request, "URL", address)?;
+                AssetOrigin::Url(address.clone())
+            }
         };
         let pending = PendingAsset {
             name: request.slot.clone(),
@@ -220,6 +216,23 @@ impl<'c> Compilation<'c> {
         };
         self.compiler.check_pending(&pending).ok_or(NotCompiled::Reported)?;
         Ok(pending)
+    }
+
+    /// Fails unless `source` is the value of the request's attribute. Otherwise a module could read any file beside the
+    /// manifest, and send requests with the controller's logins.
+    fn require_declared(
+        &self,
+        request: &AssetRequest,
+        kind: &str,
+        source: &str,
+    ) -> Result<(), NotCompiled> {
+        let declared = self.attributes.read_path(&self.path(&request.attribute));
+        if matches!(declared, Ok(Some(Json::String(declared))) if declared == source) {
+            return Ok(());
+        }
+        let source = host_access::text::escape(&host_access::text::truncate(source, 200));
+        Err(self
+            .broken(format!("requests the {kind} `{source}`, which its declaration does not name")))
     }
 
     /// Returns a file that is named at `span`.
