@@ -220,3 +220,33 @@ fn parameter_error(error: ParameterError, name: String) -> WitParameterError {
         ParameterError::Unknown => WitParameterError::Unknown(name),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct NoBlocks;
+
+    impl Parameters for NoBlocks {
+        fn has(&self, _: &str) -> Result<bool, ParameterError> {
+            Ok(false)
+        }
+
+        fn read(&self, _: &str) -> Result<Option<serde_json::Value>, ParameterError> {
+            Ok(None)
+        }
+
+        fn children(&self, _: &str) -> Result<Vec<ChildBlock>, ParameterError> {
+            Ok(Vec::new())
+        }
+    }
+
+    #[test]
+    fn name_without_block_is_not_kept() {
+        let parameters = Rc::new(NoBlocks);
+        let mut declaration =
+            VisibleDeclaration { parameters, children: BTreeMap::new(), readable: None };
+        assert!(declaration.children("any").is_ok_and(<[_]>::is_empty));
+        assert!(declaration.children.is_empty());
+    }
+}
