@@ -46,6 +46,30 @@ fn secret_needs_policy_rule() {
 }
 
 #[test]
+fn signer_of_other_manifests_refuses_secrets() {
+    let mut node = InProcessNode::new();
+    node.set_policy("");
+    let policy = |owners: &str| {
+        let key = format!("RWQ{}", "3".repeat(53));
+        format!(
+            "module \"file\" {{\n files {{\n read = [\"/srv/**\"]\n write = [\"/srv/**\"]\n}}\n}}\n\
+             signer \"team\" {{\n key = \"{key}\"\n may = [\"assign\"]\n owners = [{owners}]\n}}\n"
+        )
+    };
+
+    node.write("policy.hcl", policy("\"blog\""));
+    node.compile("site", &reads("content = \"public\""));
+    let _ = node.try_noop("site").expect("a manifest without secrets can share the node");
+    node.compile("site", &reads("content = sensitive(\"Zq7#x\")"));
+    let error = node.try_apply("site").unwrap_err();
+    assert_eq!(error_code(&error), 4);
+    assert!(error_message(&error).contains("cannot keep them from the signer `team`"), "{error}");
+
+    node.write("policy.hcl", policy("\"blog\", \"site\""));
+    assert_eq!(of(&node.apply("site"), "file.a").outcome, Outcome::Changed);
+}
+
+#[test]
 fn missing_or_readable_secret_refuses_run() {
     let mut node = InProcessNode::new();
     node.set_policy(ROW);

@@ -51,17 +51,30 @@ impl Policy {
         parts.join("\n")
     }
 
+    /// Returns a module that the rules with this name, digest and signer apply to.
+    pub(super) fn identity_in_rule<'p>(
+        &'p self,
+        name: &'p TypeName,
+        digest: Option<ComponentDigest>,
+        signer: Option<&str>,
+    ) -> ModuleIdentity<'p> {
+        let own = if signer.is_none() { self.builtins.named(name.as_str()) } else { None };
+        let digest = digest
+            .or_else(|| own.map(|builtin| builtin.digest))
+            .unwrap_or_else(|| ComponentDigest::of(b""));
+        let builtin = self.builtin_version(name, digest);
+        let signer = signer.and_then(|signer| self.module_key(signer));
+        ModuleIdentity { name, digest, builtin, signer, required: const { &BTreeSet::new() } }
+    }
+
     fn explain_module(
         &self,
         name: &TypeName,
         digest: Option<ComponentDigest>,
         signer: Option<&str>,
     ) -> String {
-        let own = if signer.is_none() { self.builtins.named(name.as_str()) } else { None };
-        let digest = digest
-            .or_else(|| own.map(|builtin| builtin.digest))
-            .unwrap_or_else(|| ComponentDigest::of(b""));
-        let builtin = self.builtin_version(name, digest);
+        let identity = self.identity_in_rule(name, digest, signer);
+        let ModuleIdentity { digest, builtin, .. } = identity;
 
         let head = if builtin.is_some() {
             format!("`{name}` (built in)")
@@ -71,8 +84,6 @@ impl Policy {
             format!("`{name}` ({digest})")
         };
 
-        let signer = signer.and_then(|signer| self.module_key(signer));
-        let identity = ModuleIdentity { name, digest, builtin, signer, required: &BTreeSet::new() };
         let lists_paths = self
             .rules(&identity)
             .iter()
@@ -92,7 +103,7 @@ impl Policy {
         let grant = self.grant(&identity).ok().map(|(grant, _)| grant);
         sentences.extend(grant.as_ref().and_then(|grant| crate::old_rules::advice(name, grant)));
         let reach = grant.as_ref().map(|grant| Reach::in_policy(self, grant));
-        if signer.is_some() && reach.as_ref().is_some_and(|reach| !reach.is_contained()) {
+        if identity.signer.is_some() && reach.as_ref().is_some_and(|reach| !reach.is_contained()) {
             sentences.push("warning: each later version from this signer has the same reach; `digest` allows only one version".to_owned());
         }
 

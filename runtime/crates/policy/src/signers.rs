@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 
 use host_access::text::escape;
 use runtime_language::literal::quoted;
+use runtime_model::catalog::Catalog;
 use runtime_model::description::Capability;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::{OwnerName, TypeName};
 use runtime_signing::PublicKey;
 
 use super::rule::{aligned_block, quoted_list};
-use super::{Line, Policy, Reach, Refusal};
+use super::{Line, ModuleRule, Policy, Reach, Refusal};
 
 /// `signer "NAME" { … }`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -94,6 +95,45 @@ impl Policy {
         rules
             .filter(|(_, rule)| !self.denies_key(&rule.key))
             .map(|(name, rule)| (name.as_str(), &rule.key))
+    }
+
+    /// Refuses a manifest with secrets if the policy seems to keep them from another signer, and cannot.
+    ///
+    /// All manifests share the rules of the built-in types. So one manifest can mount or prepare the path to which
+    /// another later writes a secret.
+    pub fn shared_rules_refusal(&self, catalog: &Catalog) -> Option<Refusal> {
+        let has_secrets = !catalog.secrets.is_empty() || !catalog.node_secrets.is_empty();
+        has_secrets.then(|| self.refusal_of_secrets(&catalog.owner))?
+    }
+
+    fn refusal_of_secrets(&self, owner: &OwnerName) -> Option<Refusal> {
+        let may_assign = |key: &PublicKey| {
+            let mut owners =
+                self.signers.values().filter(|rule| rule.key == *key).flat_map(|rule| &rule.owners);
+            owners.any(|name| name == "*" || name == owner.as_str())
+        };
+        let (signer, _) = self.signers.iter().find(|(_, rule)| {
+            !rule.owners.is_empty() && !self.denies_key(&rule.key) && !may_assign(&rule.key)
+        })?;
+
+        let signer = escape(signer);
+        let reason = format!(
+            "the manifest `{owner}` has secrets, and the policy cannot keep them from the signer `{signer}`, because all \
+             manifests share the rules for built-in types; if you trust `{signer}` with these secrets, add \"{owner}\" to \
+             its `owners`, and otherwise use two servers"
+        );
+        (!self.lets_manifests_be_root()).then_some(Refusal { reason, rule: None })
+    }
+
+    /// Returns true if the policy openly trusts each signer with the whole node.
+    fn lets_manifests_be_root(&self) -> bool {
+        let is_root = |rule: &ModuleRule| {
+            let module = self.identity_in_rule(&rule.name, rule.digest, rule.signer.as_deref());
+            self.grant(&module).is_ok_and(|(grant, _)| Reach::in_policy(self, &grant).is_root())
+        };
+        self.unrestricted_builtins.as_ref().is_none_or(|names| !names.is_empty())
+            || self.health.as_ref().is_some_and(|commands| !commands.is_empty())
+            || self.modules.iter().any(is_root)
     }
 
     pub fn may_sign_secrets(&self, key: &PublicKey) -> bool {
@@ -224,6 +264,33 @@ mod tests {
             + &signer_rule("ops", &key('2'), &SignerUse::Assign(&["site".into()]))
             + rules;
         parse(&text, Default::default()).map_err(|problems| problems[0].message.clone())
+    }
+
+    #[test]
+    fn secrets_are_refused_beside_contained_stranger() {
+        let team = |owners: &[&str]| {
+            let owners: Vec<_> = owners.iter().map(ToString::to_string).collect();
+            signer_rule("team", &key('3'), &SignerUse::Assign(&owners))
+        };
+        let files =
+            |path: &str| format!("module \"file\" {{\n files {{ write = [{path:?}] }}\n}}\n");
+        let denied = format!("deny {{ signers = [\"{}\"] }}\n", key('3'));
+
+        for (rules, is_refused) in [
+            (files("/srv/**"), false),
+            (files("/srv/**") + &team(&["blog"]), true),
+            (files("/srv/**") + &team(&["blog", "site"]), false),
+            (files("/srv/**") + &team(&["*"]), false),
+            (files("/srv/**") + &team(&["blog"]) + &denied, false),
+            // `policy check` says that these signers are root.
+            (files("/etc/motd") + &team(&["blog"]), false),
+            (team(&["blog"]) + "builtins { allow = [\"*\"] }\n", false),
+        ] {
+            let ops = signer_rule("ops", &key('2'), &SignerUse::Assign(&["site".into()]));
+            let policy = parse(&(ops + &rules), crate::tests::ONLY_FILE).unwrap();
+            let refusal = policy.refusal_of_secrets(&"site".parse().unwrap());
+            assert_eq!(refusal.is_some(), is_refused, "{rules}");
+        }
     }
 
     #[test]

@@ -18,7 +18,8 @@ pub(super) fn decide(
     bundle: BundleDigest,
     policy: &Policy,
 ) -> Result<SecretReaders, AdmissionError> {
-    let refusals = policy.secret_refusals(&catalog.owner, bundle, &secret_uses(catalog));
+    let mut refusals = policy.secret_refusals(&catalog.owner, bundle, &secret_uses(catalog));
+    refusals.extend(policy.shared_rules_refusal(catalog));
     if refusals.is_empty() {
         Ok(policy.secret_readers(catalog, bundle))
     } else {
