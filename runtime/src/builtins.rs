@@ -91,10 +91,10 @@ mod tests {
             let found = ALL.with_digest(&builtin.digest).map(|found| found.name);
             assert_eq!(found, Some(builtin.name));
             let interfaces = component_build::interfaces(builtin.bytes()).unwrap();
-            let of_type = ["runtime:module/definition@1.0.0", "runtime:module/lifecycle@1.0.0"];
+            let of_type = ["runtime:module/definition@1.1.0", "runtime:module/lifecycle@1.1.0"];
             let of_provider = [
-                "runtime:module/options-definition@1.0.0",
-                "runtime:module/provider-lifecycle@1.0.0",
+                "runtime:module/options-definition@1.1.0",
+                "runtime:module/provider-lifecycle@1.1.0",
             ];
             assert!(
                 of_type.iter().all(|name| interfaces.exports.iter().any(|export| export == name))

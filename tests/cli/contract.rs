@@ -50,11 +50,11 @@ fn type_with_seven_exports_converges() {
 
 #[test]
 fn later_module_needs_only_its_imports() {
-    let (node, later) = (node(), renamed(guests::ERRAND, "@1.0.0", "@1.9.0"));
+    let (node, later) = (node(), renamed(guests::ERRAND, "@1.1.0", "@1.9.0"));
     assert!(apply(&node, &later).success().stdout.contains("1 created"));
     let refused = apply(&node, &renamed(&later, "matches", "unknown")).exits_with(65);
     let sentence =
-        "needs `secrets.unknown` of contract 1.9; this program serves 1.0; update the program";
+        "needs `secrets.unknown` of contract 1.9; this program serves 1.0 to 1.1; update the program";
     assert!(refused.stderr.contains(sentence), "{refused}");
 }
 
@@ -80,7 +80,7 @@ fn foreign_module_with_interface_of_builtins_is_refused() {
 
 #[test]
 fn module_of_other_major_version_is_refused() {
-    let refused = apply(&node(), &renamed(guests::ERRAND, "@1.0.0", "@2.0.0")).exits_with(65);
+    let refused = apply(&node(), &renamed(guests::ERRAND, "@1.1.0", "@2.0.0")).exits_with(65);
     assert!(refused.stderr.contains("contract 2.0"), "{refused}");
 }
 

@@ -228,12 +228,12 @@ fn version_is_written_to_stdout() {
     let version = node().run(&["--version"]).success();
     assert_eq!(
         (version.stdout.as_str(), version.stderr.as_str()),
-        ("runtime 0.3.0 (contract 1.0)\n", "")
+        ("runtime 0.3.0 (contract 1.0 to 1.1)\n", "")
     );
     let record = node().run(&["--version", "--json"]).success();
     assert_snapshot!(record, @r#"
     exit 0
     --- stdout
-    {"record":"result","version":1,"seq":0,"command":"help","exit":0,"outcome":"done","data":{"text":"runtime 0.3.0 (contract 1.0)\n"}}
+    {"record":"result","version":1,"seq":0,"command":"help","exit":0,"outcome":"done","data":{"text":"runtime 0.3.0 (contract 1.0 to 1.1)\n"}}
     "#);
 }

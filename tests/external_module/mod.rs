@@ -12,7 +12,7 @@ use std::process::{Command, Output};
 use component_build::{Environment, Target, Toolchain, build_crate, interfaces};
 
 /// Exports of a resource type.
-const CONTRACT: [&str; 2] = ["runtime:module/definition@1.0.0", "runtime:module/lifecycle@1.0.0"];
+const CONTRACT: [&str; 2] = ["runtime:module/definition@1.1.0", "runtime:module/lifecycle@1.1.0"];
 
 fn toolchain(target: Target) -> Toolchain {
     Toolchain::find(&Environment::new(std::env::vars_os()), target).unwrap_or_else(|error| {

@@ -233,7 +233,7 @@ mod root {
     #[test]
     #[ignore = "needs root"]
     fn other_host_calls_follow_contract() {
-        try_interfaces(&["assets", "facts", "kernel", "log", "providers", "http", "secrets"]);
+        try_interfaces(&["assets", "facts", "kernel", "log", "providers", "http", "secrets", "undo"]);
     }
 
     #[test]
@@ -264,6 +264,7 @@ mod root {
             "providers",
             "http",
             "secrets",
+            "undo",
         ];
         assert_eq!(of_table, tried.iter().map(|name| (*name).to_owned()).collect());
     }

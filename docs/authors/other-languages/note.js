@@ -2,8 +2,8 @@
 //
 //     jco componentize note.js --wit wit --world-name resource-type --disable all -o note.wasm
 
-import { read as readParameter } from 'runtime:module/parameters@1.0.0';
-import { Object as FileObject } from 'runtime:host/files@1.0.0';
+import { read as readParameter } from 'runtime:module/parameters@1.1.0';
+import { Object as FileObject } from 'runtime:host/files@1.1.0';
 
 const MAX_BYTES = 4096;
 

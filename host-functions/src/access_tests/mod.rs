@@ -22,6 +22,7 @@ use crate::shared::bindings::runtime::host::results::{
 };
 use crate::shared::bindings::runtime::host::systemd::{self, Host as _};
 use crate::shared::bindings::runtime::host::{assets, http, providers, secrets, types};
+use crate::shared::bindings::runtime::host::undo;
 use crate::shared::bindings::runtime::unstable::backups::Host as _;
 use crate::shared::bindings::runtime::unstable::permissions::{self, Host as _};
 use crate::shared::bindings::runtime::unstable::{
@@ -285,7 +286,7 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
             "tools#declare-path",
             is_denied(tools::Host::declare_path(context, "/a".into(), tools::PathUse::Data)),
         ),
-        ("tools#offer-undo", is_denied(tools::Host::offer_undo(context, Vec::new()))),
+        ("undo#offer", is_denied(undo::Host::offer(context, Vec::new()))),
         ("logins#protection", is_denied(logins::Host::protection(context, "web".into()))),
         ("logins#read", is_denied(logins::Host::read(context, "web".into()))),
         ("logins#revoke", is_denied(logins::Host::revoke(context, "web".into()))),

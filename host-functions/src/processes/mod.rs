@@ -14,6 +14,7 @@ mod reveal;
 mod sandbox;
 mod start;
 mod tools;
+mod undo_steps;
 mod validate;
 mod writable_tree;
 

@@ -14,13 +14,11 @@ use host_drivers::accounts::AccountKind;
 use rustix::fd::AsFd;
 use rustix::fs::{Mode, OFlags};
 
-use super::requests;
 use crate::shared::bindings::runtime::unstable::tools as wit;
 use crate::shared::bindings::runtime::unstable::tools::PathUse;
 use crate::shared::context::HostContext;
-use crate::undo::{Extent, UndoAction};
+use crate::undo::Extent;
 
-const MAX_STEPS: usize = 64;
 const MAX_KEY_FILE_BYTES: u64 = 1 << 20;
 
 /// The attributes that decide who may write a file or directory.
@@ -118,44 +116,6 @@ impl wit::Host for HostContext {
                 Ok(())
             }
         }
-    }
-
-    fn offer_undo(&mut self, steps: Vec<wit::Step>) -> Result<bool, HostCallError> {
-        const FUNCTION: &str = "tools.offer-undo";
-        self.authorize(&AccessRequest::new(
-            FUNCTION,
-            Operation::Change,
-            format_args!("{} steps", steps.len()),
-        ))?;
-        if steps.len() > MAX_STEPS {
-            return Err(HostCallError::TooLarge(format!("an undo has at most {MAX_STEPS} steps")));
-        }
-        if self.permissions().holds_data {
-            return Ok(false);
-        }
-        let mut actions = Vec::new();
-        for step in steps {
-            actions.push(match step {
-                wit::Step::Request(request) => match self.recorded_request(request)? {
-                    Some(request) => UndoAction::Send(request),
-                    None => return Ok(false),
-                },
-                wit::Step::Program(command) => {
-                    let command = self.command(command)?;
-                    let request =
-                        requests::for_undo(FUNCTION, &command, self.inputs_of_run(&command)?);
-                    if !self.authorization().permits(&request) {
-                        return Ok(false);
-                    }
-                    self.check_files_run(&request, &command)?;
-                    self.note_undo_step(command.slots());
-                    UndoAction::Undo(self.recorded_command(&command)?)
-                }
-            });
-        }
-        // An undo takes the newest action first.
-        actions.reverse();
-        self.record_actions(actions).map(|()| true)
     }
 }
 

@@ -10,18 +10,19 @@ macro_rules! bindings {
                 package runtime:host-functions@1.0.0;
 
                 world host {
-                    import runtime:host/types@1.0.0;
-                    import runtime:host/files@1.0.0;
-                    import runtime:host/assets@1.0.0;
-                    import runtime:host/accounts@1.0.0;
-                    import runtime:host/processes@1.0.0;
-                    import runtime:host/secrets@1.0.0;
-                    import runtime:host/http@1.0.0;
-                    import runtime:host/facts@1.0.0;
-                    import runtime:host/systemd@1.0.0;
-                    import runtime:host/packages@1.0.0;
-                    import runtime:host/log@1.0.0;
-                    import runtime:host/providers@1.0.0;
+                    import runtime:host/types@1.1.0;
+                    import runtime:host/files@1.1.0;
+                    import runtime:host/assets@1.1.0;
+                    import runtime:host/accounts@1.1.0;
+                    import runtime:host/processes@1.1.0;
+                    import runtime:host/secrets@1.1.0;
+                    import runtime:host/http@1.1.0;
+                    import runtime:host/facts@1.1.0;
+                    import runtime:host/systemd@1.1.0;
+                    import runtime:host/packages@1.1.0;
+                    import runtime:host/log@1.1.0;
+                    import runtime:host/undo@1.1.0;
+                    import runtime:host/providers@1.1.0;
                     include runtime:unstable/imports@0.1.0;
                 }
             ",

@@ -5,7 +5,7 @@ use host_access::text::{escape, truncate};
 use crate::shared::bindings::runtime::host::{http, processes, results};
 
 /// Major and minor version of the newest contract that this program serves.
-pub const CONTRACT_VERSION: (u32, u32) = (1, 0);
+pub const CONTRACT_VERSION: (u32, u32) = (1, 1);
 
 /// Returns the versions that this program serves, for people: `1.0 to 1.2`.
 pub fn served_versions() -> String {
@@ -94,8 +94,8 @@ mod tests {
         assert_eq!(outcome("colour").check_keys(), Ok(()));
         assert_eq!(
             outcome("!limit").check_keys().unwrap_err(),
-            "the module needs the field `!limit` of a later contract; this program serves 1.0; \
-             update the program"
+            "the module needs the field `!limit` of a later contract; this program serves 1.0 \
+             to 1.1; update the program"
         );
     }
 }

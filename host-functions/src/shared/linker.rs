@@ -25,6 +25,7 @@ pub fn add_to_linker<T: HostView + Send + 'static>(linker: &mut Linker<T>) -> wa
     unstable::kernel::add_to_linker::<T, Data>(linker, T::host)?;
     host::packages::add_to_linker::<T, Data>(linker, T::host)?;
     host::log::add_to_linker::<T, Data>(linker, T::host)?;
+    host::undo::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::upgrades::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::copies::add_to_linker::<T, Data>(linker, T::host)?;
     unstable::backups::add_to_linker::<T, Data>(linker, T::host)?;

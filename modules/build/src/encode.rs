@@ -48,7 +48,7 @@ impl EncodeError {
     }
 }
 
-/// Interfaces of a component, by full name (`runtime:module/definition@1.0.0`), sorted.
+/// Interfaces of a component, by full name (`runtime:module/definition@1.1.0`), sorted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Interfaces {
     /// Imported interfaces and functions.

@@ -10,7 +10,7 @@ wit_bindgen::generate!({
         package runtime:sdk;
 
         world resource-type {
-            include runtime:module/full-resource-type@1.0.0;
+            include runtime:module/full-resource-type@1.1.0;
             include runtime:unstable/imports@0.1.0;
         }
     ",

@@ -148,7 +148,7 @@ pub use bindings::runtime::host::results::{
 };
 pub use bindings::runtime::host::types::{HostError, Text};
 pub use bindings::runtime::host::{
-    accounts, assets, facts, files, http, packages, secrets, systemd,
+    accounts, assets, facts, files, http, packages, secrets, systemd, undo,
 };
 pub use bindings::runtime::module::catalog_view::Peer;
 pub use bindings::runtime::module::descriptors::Role;

@@ -251,7 +251,7 @@ impl<'r> Generator<'r> {
         }
     }
 
-    /// Returns a name such as `runtime:host/files@1.0.0`.
+    /// Returns a name such as `runtime:host/files@1.1.0`.
     fn full_name(&self, id: InterfaceId) -> String {
         self.resolve.id_of(id).expect("the interface has a name")
     }

@@ -101,7 +101,7 @@ impl Request {
         self.require_success(self.send(host::http::change)?).map(drop)
     }
 
-    /// Returns the request as a step for [`offer_undo`](crate::unstable::tools::offer_undo).
+    /// Returns the request as a step for [`offer`](crate::undo::offer).
     #[doc(hidden)]
     pub fn into_raw(self) -> RawRequest {
         self.0

@@ -417,7 +417,7 @@ impl Call {
         self.start(host::processes::capture).map(|slot| Secret { slot })
     }
 
-    /// Returns the call as a step for [`offer_undo`](crate::unstable::tools::offer_undo).
+    /// Returns the call as a step for [`offer`](crate::undo::offer).
     #[doc(hidden)]
     pub fn into_command(self) -> Command {
         self.command

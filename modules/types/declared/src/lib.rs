@@ -178,7 +178,7 @@ impl Declared {
                 steps.push(step.for_undo(self, &variables)?);
             }
         }
-        if runtime_sdk::unstable::tools::offer_undo(&steps)? {
+        if runtime_sdk::undo::offer(&steps)? {
             Ok(())
         } else {
             Err(Error::new(format!(

@@ -2,7 +2,7 @@
 
 use runtime_sdk::processes::Status;
 use runtime_sdk::simple::*;
-use runtime_sdk::unstable::tools::Step;
+use runtime_sdk::undo::Step;
 use serde_json::json;
 
 use crate::Declared;

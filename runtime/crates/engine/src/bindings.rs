@@ -13,8 +13,8 @@ wasmtime::component::bindgen!({
         package runtime:engine;
 
         world all {
-            include runtime:module/full-resource-type@1.0.0;
-            include runtime:module/provider@1.0.0;
+            include runtime:module/full-resource-type@1.1.0;
+            include runtime:module/provider@1.1.0;
         }
     ",
     path: "../../../wit",

@@ -84,7 +84,7 @@ pub enum EngineError {
     )]
     LaterContract { digest: ComponentDigest, functions: String, major: u32, minor: u32 },
     /// Its imports or exports differ from the contract.
-    #[error("the component {digest} is incompatible with `runtime:module@1.0.0`")]
+    #[error("the component {digest} is incompatible with the contract `runtime:module`")]
     IncompatibleWorld {
         digest: ComponentDigest,
         #[source]

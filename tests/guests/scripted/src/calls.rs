@@ -3,6 +3,7 @@
 use crate::bindings::runtime::host::types::HostError;
 use crate::bindings::runtime::host::{
     accounts, assets, facts, files, http, log, packages, processes, providers, secrets, systemd,
+    undo,
 };
 use crate::bindings::runtime::unstable::{
     backups, checks, copies, disks, kernel, logins, openrc, permissions, survey, tools, upgrades,
@@ -161,7 +162,7 @@ fn call_with_plain_arguments(function: &str, a: &mut Arguments) -> String {
         "systemd#unmask" => systemd::unmask(&a.text()),
         "systemd#daemon-reload" => systemd::daemon_reload(),
         "tools#declare-path" => tools::declare_path(&a.text(), &a.next()),
-        "tools#offer-undo" => tools::offer_undo(&a.list()),
+        "undo#offer" => undo::offer(&a.list()),
         "upgrades#pending" => upgrades::pending(&a.text(), &a.next()),
         "upgrades#upgrade" => upgrades::upgrade(&a.text(), &a.next()),
         "upgrades#pending-with-autoremove" => upgrades::pending_with_autoremove(&a.text(), &a.next()),

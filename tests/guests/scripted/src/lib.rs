@@ -27,11 +27,11 @@ mod bindings {
             package test:scripted;
 
             world scripted {
-                include runtime:module/resource-type@1.0.0;
+                include runtime:module/resource-type@1.1.0;
                 include runtime:unstable/imports@0.1.0;
-                export runtime:module/content@1.0.0;
-                export runtime:module/refresh@1.0.0;
-                export runtime:module/safety@1.0.0;
+                export runtime:module/content@1.1.0;
+                export runtime:module/refresh@1.1.0;
+                export runtime:module/safety@1.1.0;
             }
         ",
         path: "../../../wit",

@@ -68,7 +68,7 @@ fn writing(script: &str, directory: &str) -> Value {
 fn change_with_undo(request: &Value, times: u32) -> [Action; 2] {
     [
         call("http#change", &[post("a", "")], 1),
-        call("tools#offer-undo", &[json!([{ "Request": request }])], times),
+        call("undo#offer", &[json!([{ "Request": request }])], times),
     ]
 }
 

@@ -53,7 +53,7 @@ fn try_one(line: &str, desired: &Desired) -> Answer {
         "processes" | "checks" => processes::call(function, &input),
         "http" | "secrets" => servers::call(function, &input),
         "accounts" | "logins" => accounts::call(function, &input),
-        "tools" | "disks" | "survey" | "copies" => tools::call(function, &input),
+        "tools" | "disks" | "survey" | "copies" | "undo" => tools::call(function, &input),
         "packages" | "upgrades" => packages::call(function, &input),
         "systemd" | "openrc" => services::call(function, &input),
         _ => rest::call(function, &input),

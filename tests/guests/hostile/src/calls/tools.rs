@@ -1,6 +1,7 @@
-//! Calls of `tools`, `disks`, `survey` and `copies`.
+//! Calls of `tools`, `disks`, `survey`, `copies` and `undo`.
 
 use runtime_sdk::processes::Command;
+use runtime_sdk::undo;
 use runtime_sdk::unstable::{copies, disks, survey, tools};
 
 use super::input::AttackInput;
@@ -20,7 +21,7 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
         "tools#declare-path" => {
             without_value(tools::declare_path(&input.text("/etc/demo"), &tools::PathUse::Output))
         }
-        "tools#offer-undo" => with_value(tools::offer_undo(&[tools::Step::Program(Command {
+        "undo#offer" => with_value(undo::offer(&[undo::Step::Program(Command {
             program: input.text("/bin/sh"),
             ..Command::new("")
         })])),
