@@ -53,8 +53,7 @@ fn later_module_needs_only_its_imports() {
     let (node, later) = (node(), renamed(guests::ERRAND, "@1.1.0", "@1.9.0"));
     assert!(apply(&node, &later).success().stdout.contains("1 created"));
     let refused = apply(&node, &renamed(&later, "matches", "unknown")).exits_with(65);
-    let sentence =
-        "needs `secrets.unknown` of contract 1.9; this program serves 1.0 to 1.1; update the program";
+    let sentence = "needs `secrets.unknown` of contract 1.9; this program serves 1.0 to 1.1; update the program";
     assert!(refused.stderr.contains(sentence), "{refused}");
 }
 

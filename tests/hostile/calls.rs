@@ -233,7 +233,16 @@ mod root {
     #[test]
     #[ignore = "needs root"]
     fn other_host_calls_follow_contract() {
-        try_interfaces(&["assets", "facts", "kernel", "log", "providers", "http", "secrets", "undo"]);
+        try_interfaces(&[
+            "assets",
+            "facts",
+            "kernel",
+            "log",
+            "providers",
+            "http",
+            "secrets",
+            "undo",
+        ]);
     }
 
     #[test]

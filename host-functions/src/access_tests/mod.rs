@@ -21,8 +21,8 @@ use crate::shared::bindings::runtime::host::results::{
     InterruptedOperation, LifecycleError, OperationReason,
 };
 use crate::shared::bindings::runtime::host::systemd::{self, Host as _};
-use crate::shared::bindings::runtime::host::{assets, http, providers, secrets, types};
 use crate::shared::bindings::runtime::host::undo;
+use crate::shared::bindings::runtime::host::{assets, http, providers, secrets, types};
 use crate::shared::bindings::runtime::unstable::backups::Host as _;
 use crate::shared::bindings::runtime::unstable::permissions::{self, Host as _};
 use crate::shared::bindings::runtime::unstable::{

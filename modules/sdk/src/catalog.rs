@@ -5,7 +5,7 @@
 use crate::bindings::runtime::module::catalog_view;
 use crate::{
     Claim, Definition, DefinitionResult, Diagnostic, Edge, EdgeReason, Effect, Peer, ResourceId,
-    TextFile, json,
+    json,
 };
 
 /// Source of the other resources.
@@ -102,6 +102,30 @@ impl<'a> Catalog<'a> {
         self.source.within(path.as_ref())
     }
 
+    /// Returns the orders of a resource after those that create its file or a directory above it.
+    pub fn edges_of_file(&self, id: &ResourceId) -> Vec<Edge> {
+        let paths = self.find(id).map(|own| own.affected_paths).unwrap_or_default();
+        // `permissions` comes after all that it covers.
+        let above = paths
+            .iter()
+            .flat_map(|path| self.above(path))
+            .filter(|peer| peer.id.type_name != "permissions");
+        let above = above
+            .map(|peer| Edge::after(id, &peer.id, "a directory is applied before its contents"));
+        let creates = |peer: &Peer| {
+            matches!(peer.id.type_name.as_str(), "file" | "user")
+                && peer.affected_paths.iter().any(|path| paths.contains(path))
+        };
+        let same = paths.iter().flat_map(|path| self.within(path)).filter(creates);
+        above
+            .chain(
+                same.map(|peer| {
+                    Edge::after(id, &peer.id, "an object is created before it is filled")
+                }),
+            )
+            .collect()
+    }
+
     /// Returns the orders of a resource that fills a directory: after those that change a directory
     /// above it, and before those that change something in it.
     pub fn edges_of_directory(&self, id: &ResourceId) -> Vec<Edge> {
@@ -121,7 +145,7 @@ impl<'a> Catalog<'a> {
         let before = within.map(|peer| {
             Edge::after(&peer.id, id, "a directory is applied before other files in it")
         });
-        TextFile::edges(id, self).into_iter().chain(before).collect()
+        self.edges_of_file(id).into_iter().chain(before).collect()
     }
 }
 

@@ -97,20 +97,12 @@ pub mod selected_provider;
 
 mod source_file;
 
-pub mod owned_files;
-
 mod file_name;
 
 mod ownership;
 
 mod chmod;
 pub mod mode;
-
-pub mod text_file;
-
-pub mod assignments;
-
-pub mod readers;
 
 mod validation_program;
 
@@ -167,7 +159,6 @@ pub use impact::{Impact, ImpactKind};
 pub use mode::Mode;
 pub use node::{HostCall, NodeResult, Progress};
 pub use output::Output;
-pub use owned_files::{FoundFile, OwnedFile};
 pub use ownership::Ownership;
 pub use parameters::{Child, Parameters};
 pub use principal::Principal;
@@ -180,7 +171,6 @@ pub use serde_json::Value;
 pub use source_file::source_file;
 pub use state_type::StateType;
 pub use text::Encoding;
-pub use text_file::{TextFile, TextFileType};
 pub use validation_program::ValidationProgram;
 pub use values::{Asset, Bytes, FileText, Sensitive};
 #[doc(hidden)]

@@ -15,7 +15,8 @@ const FILE_PLACEHOLDER: &str = "{}";
 pub struct ValidationProgram(Vec<String>);
 
 impl ValidationProgram {
-    pub(crate) fn new(words: &[&str]) -> Self {
+    /// Creates it from the path of the program and its arguments.
+    pub fn new(words: &[&str]) -> Self {
         Self(words.iter().map(|word| (*word).to_owned()).collect())
     }
 

@@ -2,16 +2,17 @@
 //! their absence.
 
 use patterns::Pattern;
-use runtime_sdk::assignments::{Assignment, Dialect};
 use runtime_sdk::path::AbsolutePath;
-use runtime_sdk::readers::Reader;
-use runtime_sdk::text_file::Lines;
 use runtime_sdk::{
     Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic,
     Edge, FileText, Footprint, Mode, Ownership, Parameters, Presence, Principal, ResourceId,
-    Semantics, TextFile, TextFileType, Type, ValidationProgram, Value,
+    Semantics, Type, ValidationProgram, Value,
 };
 use serde::{Deserialize, Serialize};
+use text_files::assignments::{Assignment, Dialect};
+use text_files::readers::Reader;
+use text_files::text_file::Lines;
+use text_files::{TextFile, TextFileType};
 
 pub struct Block;
 
@@ -203,7 +204,7 @@ impl Definition for Block {
         _desired: Option<&Desired>,
         catalog: &Catalog,
     ) -> DefinitionResult<Vec<Edge>> {
-        Ok(TextFile::edges(id, catalog))
+        Ok(catalog.edges_of_file(id))
     }
 }
 
@@ -215,6 +216,8 @@ fn markers(desired: &Desired) -> [String; 2] {
     };
     ["BEGIN", "END"].map(|word| format!("{} {word} {}{end}", desired.comment.0, desired.name.0))
 }
+
+text_files::state_of_text_file!(Block);
 
 impl TextFileType for Block {
     const ATTRIBUTE: &'static str = "content";

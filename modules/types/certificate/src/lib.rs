@@ -21,9 +21,10 @@ pub use desired::Desired;
 use runtime_sdk::{
     Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Footprint,
     InterruptedOperation, NodeResult, Outcome, Output, Parameters, Presence, Prior, Rules,
-    Semantics, StateType, TestedState, Value, json, owned_files,
+    Semantics, StateType, TestedState, Value, json,
 };
 pub use state::State;
+use text_files::owned_files;
 
 pub struct Certificate;
 

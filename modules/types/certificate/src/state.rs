@@ -2,10 +2,10 @@
 
 use runtime_sdk::files::{Kind, Observation};
 use runtime_sdk::node::unchanged;
-use runtime_sdk::text_file::observe;
 use runtime_sdk::{Change, Diagnostic, Ensure as _, NodeResult, Presence, Prior, Value, json};
 use serde::Serialize;
 use serde_json::json;
+use text_files::text_file::observe;
 
 use crate::desired::Desired;
 use crate::name::Name;

@@ -9,16 +9,16 @@ use jiff::civil::DateTime;
 use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::is_variable_name;
 use runtime_sdk::simple::shell_quoted;
-use runtime_sdk::text_file::{self, Lines, observe, read_text, reveal};
 use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult,
-    Diagnostic, Effect, FileName, FileText, Footprint, FoundFile, HostCall as _,
-    InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence, Progress,
-    Semantics, StateType, owned_files,
+    Diagnostic, Effect, FileName, FileText, Footprint, HostCall as _, InterruptedOperation,
+    NodeResult, Outcome, Parameters, Presence, Progress, Semantics, StateType,
 };
 use schedule::Schedule;
 use serde::{Deserialize, Serialize};
+use text_files::text_file::{self, Lines, observe, read_text, reveal};
+use text_files::{FoundFile, OwnedFile, owned_files};
 
 /// Time limit of a change.
 const TIMEOUT: Duration = Duration::from_secs(60);

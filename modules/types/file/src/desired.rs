@@ -1,9 +1,10 @@
 //! Desired state and footprint of a file.
 
 use runtime_sdk::files::Obstacles;
-use runtime_sdk::readers::Reader;
-use runtime_sdk::{Asset, Effect, Footprint, Mode, Principal, ValidationProgram, readers};
+use runtime_sdk::{Asset, Effect, Footprint, Mode, Principal, ValidationProgram};
 use serde::{Deserialize, Serialize};
+use text_files::readers;
+use text_files::readers::Reader;
 
 use crate::links::Links;
 use crate::state::Object;

@@ -2,7 +2,7 @@
 
 use discovery::survey::{File, FileKind, Query};
 use discovery::{Category, Finding, Listing, Proof, Resource, ask, json};
-use runtime_sdk::readers;
+use text_files::readers;
 
 /// The directories that are searched.
 const DIRECTORIES: &str = "/etc /usr/local /usr/lib/systemd/system /usr/share/keyrings /var/spool/cron \

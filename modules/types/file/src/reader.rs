@@ -1,8 +1,8 @@
 //! Asks the program that reads a well-known file.
 
-use runtime_sdk::readers::{self, Reader};
-use runtime_sdk::text_file::{MAX_BYTES, read_text};
 use runtime_sdk::{HostCall as _, NodeResult, Validation, assets};
+use text_files::readers::{self, Reader};
+use text_files::text_file::{MAX_BYTES, read_text};
 
 use crate::desired::Desired;
 

@@ -3,9 +3,8 @@
 
 use std::time::Duration;
 
-use runtime_sdk::{
-    Access, DefinitionResult, Diagnostic, Ownership, Principal, Semantics, path, readers,
-};
+use runtime_sdk::{Access, DefinitionResult, Diagnostic, Ownership, Principal, Semantics, path};
+use text_files::readers;
 
 use crate::desired::{Desired, Ensure};
 use crate::links;

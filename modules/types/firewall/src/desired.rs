@@ -6,10 +6,11 @@ use firewalls::nftables::{self, CHAIN, DIRECTORY, INCLUDE, TABLE};
 use firewalls::{FIREWALLD, Provider};
 use runtime_sdk::simple::require;
 use runtime_sdk::{
-    AttributeType, DefinitionResult, Diagnostic, Effect, FileName, Footprint, ImpactKind,
-    OwnedFile, Presence, Semantics,
+    AttributeType, DefinitionResult, Diagnostic, Effect, FileName, Footprint, ImpactKind, Presence,
+    Semantics,
 };
 use serde::{Deserialize, Serialize};
+use text_files::OwnedFile;
 
 use crate::frontend;
 

@@ -13,15 +13,15 @@ use frontend::Frontend;
 use runtime_sdk::node::unchanged;
 use runtime_sdk::simple::Error;
 use runtime_sdk::systemd::{self, FileState};
-use runtime_sdk::text_file::UNCHANGED;
 use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult,
-    Diagnostic, Edge, Footprint, FoundFile, HostCall as _, HostError, InterruptedOperation,
-    NodeResult, Outcome, Parameters, Progress, ResourceId, Semantics, StateType, Value,
-    owned_files,
+    Diagnostic, Edge, Footprint, HostCall as _, HostError, InterruptedOperation, NodeResult,
+    Outcome, Parameters, Progress, ResourceId, Semantics, StateType, Value,
 };
 use serde::Serialize;
+use text_files::text_file::UNCHANGED;
+use text_files::{FoundFile, owned_files};
 
 pub struct Firewall;
 
@@ -424,7 +424,7 @@ impl StateType for Firewall {
             let [unit, _] = desired.files();
             let [table, _] = desired::paths(name);
             owned_files::apply(
-                &[unit, runtime_sdk::OwnedFile::text(table, "rules", Some("\n".to_owned()))],
+                &[unit, text_files::OwnedFile::text(table, "rules", Some("\n".to_owned()))],
                 &found,
                 &mut progress,
             )?;

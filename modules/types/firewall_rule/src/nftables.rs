@@ -6,9 +6,10 @@ use firewalls::Provider;
 use firewalls::declared::{DeclaredRule, SOURCE_PREFIX};
 use firewalls::nftables::{self, CHAIN, INCLUDE, RULES, TABLE};
 use runtime_sdk::simple::*;
-use runtime_sdk::text_file::UNCHANGED;
 use runtime_sdk::unstable::kernel;
-use runtime_sdk::{Progress, log, owned_files};
+use runtime_sdk::{Progress, log};
+use text_files::owned_files;
+use text_files::text_file::UNCHANGED;
 
 use crate::entry::{ANY, range};
 use crate::{Action, Rule};

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use runtime_sdk::Attributes;
 use runtime_sdk::processes::Command;
-use runtime_sdk::text_file::Lines;
 use runtime_sdk::{DefinitionResult, Diagnostic, Effect, Footprint, Semantics};
 use serde::{Deserialize, Serialize};
+use text_files::text_file::Lines;
 
 /// Time limit of a change.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -5,14 +5,15 @@ mod desired;
 use desired::{Desired, HOSTNAME_SYSCTL, HostFile, LOCALE_FILES, LOCALTIME, ZONEINFO_DIRECTORY};
 use runtime_sdk::files::{Detail, Object};
 use runtime_sdk::node::unchanged;
-use runtime_sdk::text_file::{UNCHANGED, observe, read_text};
 use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic,
     Footprint, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters,
-    Progress, Semantics, StateType, TextFile, owned_files, processes,
+    Progress, Semantics, StateType, processes,
 };
 use serde::Serialize;
+use text_files::text_file::{UNCHANGED, observe, read_text};
+use text_files::{TextFile, owned_files};
 
 pub struct Host;
 
@@ -191,7 +192,7 @@ impl StateType for Host {
         let change = |text: &Text| {
             let change =
                 Change::new(text.part.attribute(), None, None, format!("`{}` differs", text.path))?;
-            Ok(change.content(text.path.as_bytes(), runtime_sdk::text_file::content(&text.after)))
+            Ok(change.content(text.path.as_bytes(), text_files::text_file::content(&text.after)))
         };
         let texts = state.texts.iter().filter(|text| !text.is_desired).map(change);
         let zone = if state.timezone { None } else { desired.timezone.as_ref() };

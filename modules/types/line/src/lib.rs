@@ -1,16 +1,17 @@
 //! Resource type `line`: a line in a text file that somebody else owns, or its absence.
 
 use patterns::Pattern;
-use runtime_sdk::assignments::{Assignment, Dialect};
 use runtime_sdk::path::AbsolutePath;
-use runtime_sdk::readers::{self, Reader};
-use runtime_sdk::text_file::Lines;
 use runtime_sdk::{
     Access, Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult,
     Diagnostic, Edge, FileText, Footprint, Mode, Ownership, Parameters, Presence, Principal,
-    ResourceId, Semantics, TextFile, TextFileType, Type, ValidationProgram, Value,
+    ResourceId, Semantics, Type, ValidationProgram, Value,
 };
 use serde::{Deserialize, Serialize};
+use text_files::assignments::{Assignment, Dialect};
+use text_files::readers::{self, Reader};
+use text_files::text_file::Lines;
+use text_files::{TextFile, TextFileType};
 
 pub struct Line;
 
@@ -367,9 +368,11 @@ impl Definition for Line {
         _desired: Option<&Desired>,
         catalog: &Catalog,
     ) -> DefinitionResult<Vec<Edge>> {
-        Ok(TextFile::edges(id, catalog))
+        Ok(catalog.edges_of_file(id))
     }
 }
+
+text_files::state_of_text_file!(Line);
 
 impl TextFileType for Line {
     const ATTRIBUTE: &'static str = "line";

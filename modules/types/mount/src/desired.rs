@@ -5,9 +5,9 @@ use std::time::Duration;
 use runtime_sdk::processes::Command;
 use runtime_sdk::{
     DefinitionResult, Diagnostic, Effect, Facilities, Footprint, Presence, Semantics, TestedState,
-    TextFile,
 };
 use serde::{Deserialize, Serialize};
+use text_files::TextFile;
 
 /// Time limit of a change. A remote server may answer late.
 const TIMEOUT: Duration = Duration::from_secs(180);
@@ -321,7 +321,7 @@ impl Desired {
 
     /// Returns the table with the declared entry, or without it.
     pub fn edit(&self, text: &str) -> String {
-        let mut lines = runtime_sdk::text_file::Lines::of(text);
+        let mut lines = text_files::text_file::Lines::of(text);
         let Some(entry) = &self.entry else {
             lines.list.retain(|line| !self.is_own_entry(line));
             return lines.text(text);

@@ -5,15 +5,15 @@ mod desired;
 use desired::{Desired, Entry, FSTAB_PATH};
 use runtime_sdk::files::{Object, Observation};
 use runtime_sdk::path::AbsolutePath;
-use runtime_sdk::text_file::{self, UNCHANGED};
 use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult,
     Diagnostic, Edge, Footprint, HostCall as _, HostError, InterruptedOperation, NodeResult,
     Outcome, Parameters, Presence, Progress, ResourceId, Semantics, StateType, TestedState,
-    TextFile, owned_files,
 };
 use serde::Serialize;
+use text_files::text_file::{self, UNCHANGED};
+use text_files::{TextFile, owned_files};
 
 pub struct Mount;
 

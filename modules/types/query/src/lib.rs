@@ -8,7 +8,6 @@ use runtime_sdk::files::{Kind, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::processes::{self, Command, Status};
-use runtime_sdk::text_file::observe;
 use runtime_sdk::unstable::checks;
 use runtime_sdk::{
     AccountName, Capability, Catalog, CheckResult, Compiled, Context, Definition, DefinitionResult,
@@ -17,6 +16,7 @@ use runtime_sdk::{
     path,
 };
 use serde::{Deserialize, Serialize};
+use text_files::text_file::observe;
 
 /// Time limit, unless `meta` has a `timeout`.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -2,9 +2,9 @@
 //! another key.
 
 use runtime_sdk::processes::{self, Command, Status};
-use runtime_sdk::readers::files_in;
-use runtime_sdk::text_file::{observe, read_text};
 use runtime_sdk::{Effect, NodeResult, Progress, log};
+use text_files::readers::files_in;
+use text_files::text_file::{observe, read_text};
 
 pub const APT_GET: &str = "/usr/bin/apt-get";
 

@@ -9,14 +9,15 @@ use std::time::Duration;
 use openpgp::Fingerprint;
 use runtime_sdk::files::Content;
 use runtime_sdk::node::{not_supported, unchanged};
-use runtime_sdk::text_file::{UNCHANGED, read_text};
 use runtime_sdk::{
     Action, Asset, AssetRef, AttributeType, Capability, Change, Compiled, Context, Definition,
-    DefinitionResult, Diagnostic, Effect, FileName, Footprint, FoundFile, HostCall as _,
-    InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence, Progress,
-    Semantics, StateType, TestedState, Type, Value, assets, facts, json, owned_files,
+    DefinitionResult, Diagnostic, Effect, FileName, Footprint, HostCall as _, InterruptedOperation,
+    NodeResult, Outcome, Parameters, Presence, Progress, Semantics, StateType, TestedState, Type,
+    Value, assets, facts, json,
 };
 use serde::{Deserialize, Serialize};
+use text_files::text_file::{UNCHANGED, read_text};
+use text_files::{FoundFile, OwnedFile, owned_files};
 
 /// Time limit of a change.
 const TIMEOUT: Duration = Duration::from_secs(180);

@@ -2,11 +2,11 @@
 
 use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::Command;
-use runtime_sdk::text_file::{Lines, UNCHANGED};
 use runtime_sdk::{
     Action, Asset, Change, Diagnostic, Effect, FileName, Footprint, NodeResult, Presence, Progress,
-    TextFile,
 };
+use text_files::TextFile;
+use text_files::text_file::{Lines, UNCHANGED};
 
 use crate::openpgp::Fingerprint;
 use crate::{Desired, SpacelessText};
@@ -66,7 +66,7 @@ impl Configuration {
 
     pub fn change(&self) -> NodeResult<Option<Change>> {
         let change = Change::new("url", None, None, "`/etc/pacman.conf` differs")?;
-        let content = runtime_sdk::text_file::content(&self.after);
+        let content = text_files::text_file::content(&self.after);
         Ok((self.before != self.after)
             .then(|| change.content(CONFIGURATION.path.as_bytes(), content)))
     }

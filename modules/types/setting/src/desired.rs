@@ -1,14 +1,14 @@
 //! Desired state of the values.
 
-use runtime_sdk::assignments::Dialect;
 use runtime_sdk::path::AbsolutePath;
-use runtime_sdk::readers::Reader;
 use runtime_sdk::values::{masked, secret_slot};
 use runtime_sdk::{
     AttributeType, Diagnostic, Mode, Presence, Principal, Type, ValidationProgram, Value,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Map;
+use text_files::assignments::Dialect;
+use text_files::readers::Reader;
 
 use crate::Format;
 

@@ -12,12 +12,12 @@ mod nested;
 mod script;
 
 pub use desired::{Desired, Settings};
-use runtime_sdk::assignments::Assignment;
 use runtime_sdk::{
     Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic,
-    Edge, Footprint, Ownership, Parameters, Presence, ResourceId, Semantics, TextFile,
-    TextFileType,
+    Edge, Footprint, Ownership, Parameters, Presence, ResourceId, Semantics,
 };
+use text_files::assignments::Assignment;
+use text_files::{TextFile, TextFileType};
 
 pub struct Setting;
 
@@ -101,9 +101,11 @@ impl Definition for Setting {
         _desired: Option<&Desired>,
         catalog: &Catalog,
     ) -> DefinitionResult<Vec<Edge>> {
-        Ok(TextFile::edges(id, catalog))
+        Ok(catalog.edges_of_file(id))
     }
 }
+
+text_files::state_of_text_file!(Setting);
 
 impl TextFileType for Setting {
     const ATTRIBUTE: &'static str = "values";

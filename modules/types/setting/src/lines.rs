@@ -1,9 +1,9 @@
 //! Changes values in files with one value a line.
 
-use runtime_sdk::assignments::{Assignment, Dialect, Parsed};
 use runtime_sdk::processes::is_variable_name;
-use runtime_sdk::text_file::Lines;
 use runtime_sdk::{Diagnostic, Value};
+use text_files::assignments::{Assignment, Dialect, Parsed};
+use text_files::text_file::Lines;
 
 use crate::{Settings, script};
 

@@ -5,9 +5,9 @@ use std::str::FromStr as _;
 
 use jsonc_parser::ParseOptions;
 use jsonc_parser::cst::{CstInputValue, CstObject, CstRootNode};
-use runtime_sdk::text_file::Lines;
 use runtime_sdk::{Diagnostic, Value};
 use serde_json::Map;
+use text_files::text_file::Lines;
 use toml_edit::{DocumentMut, Item, TableLike};
 use yaml_edit::{Document, Mapping, YamlNode, YamlValue};
 

@@ -1,6 +1,6 @@
 //! Lines of a shell script that set a variable, but are no plain assignment.
 
-use runtime_sdk::assignments::Parsed;
+use text_files::assignments::Parsed;
 
 /// Returns the index of a line that sets `name` beside another variable, in a command or a
 /// here-document, or only under a condition.
@@ -56,8 +56,8 @@ pub fn doubtful_line(name: &str, parsed: &Parsed, lines: &[String]) -> Option<us
 
 #[cfg(test)]
 mod tests {
-    use runtime_sdk::assignments::Dialect;
-    use runtime_sdk::text_file::Lines;
+    use text_files::assignments::Dialect;
+    use text_files::text_file::Lines;
 
     #[test]
     fn only_plain_assignments_are_safe() {

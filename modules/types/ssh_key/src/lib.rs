@@ -7,15 +7,16 @@ use keys::Key;
 use runtime_sdk::files::{Attributes as FileAttributes, Detail, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::path::AbsolutePath;
-use runtime_sdk::readers::Reader;
-use runtime_sdk::text_file::{self, Lines, UNCHANGED};
 use runtime_sdk::{
     Access, AccessKind, AccountName, Action, Capability, Catalog, Change, Claim, Compiled, Context,
     Definition, DefinitionResult, Diagnostic, Edge, Effect, Footprint, HostCall as _, HostError,
     InterruptedOperation, NodeResult, Outcome, Parameters, Part, Presence, Progress, ResourceId,
-    Safety, Semantics, StateType, TestedState, TextFile, accounts, owned_files,
+    Safety, Semantics, StateType, TestedState, accounts,
 };
 use serde::{Deserialize, Serialize};
+use text_files::readers::Reader;
+use text_files::text_file::{self, Lines, UNCHANGED};
+use text_files::{TextFile, owned_files};
 
 const SSHD_CONFIG: &str = "/etc/ssh/sshd_config";
 
@@ -241,7 +242,7 @@ impl Definition for SshKey {
         desired: Option<&Desired>,
         catalog: &Catalog,
     ) -> DefinitionResult<Vec<Edge>> {
-        let mut edges = TextFile::edges(id, catalog);
+        let mut edges = catalog.edges_of_file(id);
         let Some(desired) = desired else { return Ok(edges) };
         let creates =
             |effect: &Effect| effect.domain == "user" && effect.key == desired.user.0.as_bytes();

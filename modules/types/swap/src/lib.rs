@@ -6,15 +6,16 @@ use runtime_sdk::files::{Attributes as FileAttributes, Content, Detail, Kind, Ob
 use runtime_sdk::node::unchanged;
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::processes::{self, Command, Status};
-use runtime_sdk::text_file::{self, Lines, UNCHANGED};
 use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult,
     Diagnostic, Edge, Effect, Facilities, Footprint, HostCall as _, HostError,
     InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress, ResourceId,
-    Semantics, StateType, TextFile, owned_files, path,
+    Semantics, StateType, path,
 };
 use serde::{Deserialize, Serialize};
+use text_files::text_file::{self, Lines, UNCHANGED};
+use text_files::{TextFile, owned_files};
 
 /// Time limit of a change. `swapoff` reads all pages back.
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
@@ -218,7 +219,7 @@ impl Definition for Swap {
         _desired: Option<&Desired>,
         catalog: &Catalog,
     ) -> DefinitionResult<Vec<Edge>> {
-        Ok(TextFile::edges(id, catalog))
+        Ok(catalog.edges_of_file(id))
     }
 }
 

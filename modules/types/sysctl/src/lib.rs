@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use runtime_sdk::readers::Reader;
-use runtime_sdk::text_file::{self, Lines, TextFile, read_text};
 use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     Action, AttributeType, Capability, Change, Compiled, Context, Definition, DefinitionResult,
-    Diagnostic, Effect, FileName, Footprint, FoundFile, HostCall as _, HostError,
-    InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence, Progress,
-    Semantics, StateType, Type, Value, owned_files,
+    Diagnostic, Effect, FileName, Footprint, HostCall as _, HostError, InterruptedOperation,
+    NodeResult, Outcome, Parameters, Presence, Progress, Semantics, StateType, Type, Value,
 };
 use serde::{Deserialize, Serialize};
+use text_files::readers::Reader;
+use text_files::text_file::{self, Lines, TextFile, read_text};
+use text_files::{FoundFile, OwnedFile, owned_files};
 
 /// Time limit of a change.
 const TIMEOUT: Duration = Duration::from_secs(60);

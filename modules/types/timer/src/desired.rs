@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::is_variable_name;
-use runtime_sdk::text_file::reveal;
 use runtime_sdk::{
     AccountName, DefinitionResult, Diagnostic, Effect, FileName, FileText, Footprint, NodeResult,
-    OwnedFile, Presence, Semantics, path, readers,
+    Presence, Semantics, path,
 };
 use serde::{Deserialize, Serialize};
+use text_files::text_file::reveal;
+use text_files::{OwnedFile, readers};
 
 use crate::units;
 

@@ -4,20 +4,20 @@ mod desired;
 mod units;
 
 pub use desired::Desired;
-use runtime_sdk::assignments::Dialect;
 use runtime_sdk::files::Content;
 use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::{self, Status};
-use runtime_sdk::readers::Reader;
 use runtime_sdk::systemd::{self, ActiveState, FileState, JobResult};
-use runtime_sdk::text_file::{Lines, content, read_text};
 use runtime_sdk::{
     AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult,
-    Diagnostic, Footprint, FoundFile, HostCall as _, HostError, InterruptedOperation, NodeResult,
-    Outcome, OwnedFile, Parameters, PlannedKind, PlannedObject, Progress, Semantics, StateType,
-    Validation, owned_files,
+    Diagnostic, Footprint, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome,
+    Parameters, PlannedKind, PlannedObject, Progress, Semantics, StateType, Validation,
 };
 use serde::Serialize;
+use text_files::assignments::Dialect;
+use text_files::readers::Reader;
+use text_files::text_file::{Lines, content, read_text};
+use text_files::{FoundFile, OwnedFile, owned_files};
 use units::SYSTEMD_ANALYZE;
 
 pub struct Timer;

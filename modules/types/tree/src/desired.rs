@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use runtime_sdk::readers::{self, Reader};
 use runtime_sdk::unstable::archives;
 use runtime_sdk::{
     Asset, DefinitionResult, Diagnostic, Effect, FileText, Footprint, Mode, Ownership, Presence,
     Principal, Semantics, TestedState, ValidationProgram, path,
 };
 use serde::{Deserialize, Serialize};
+use text_files::readers::{self, Reader};
 
 /// Time limit of a change.
 const TIMEOUT: Duration = Duration::from_secs(300);

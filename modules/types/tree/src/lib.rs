@@ -16,9 +16,9 @@ use runtime_sdk::{
     DefinitionResult, Diagnostic, Edge, FileText, Footprint, HostCall as _, InterruptedOperation,
     Mode, NodeResult, Outcome, Parameters, PlannedKind, PlannedObject, Presence, Principal,
     Progress, ResourceId, Semantics, StateType, TestedState, Validation, ValidationProgram,
-    owned_files,
 };
 use state::State;
+use text_files::owned_files;
 
 /// Number of copied files, and of removed files, that a plan names.
 const MAX_LISTED_FILES: usize = 50;

@@ -5,14 +5,14 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use runtime_sdk::files::{Detail, Kind, Object};
 use runtime_sdk::node::unchanged;
-use runtime_sdk::readers::{self, Reader};
-use runtime_sdk::text_file::{observe, open, read_text, reveal};
 use runtime_sdk::unstable::archives;
 use runtime_sdk::{
     Context, Diagnostic, HostCall as _, HostError, NodeResult, Presence, Principal, Validation,
     json, log,
 };
 use serde::{Deserialize, Serialize};
+use text_files::readers::{self, Reader};
+use text_files::text_file::{observe, open, read_text, reveal};
 
 use crate::Desired;
 use crate::desired::parents;

@@ -32,7 +32,7 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
         (Presence::Present, None) => {
             let mut user = new_user(desired, checked);
             if let Some(home) = desired.identity().first_home() {
-                let is_missing = runtime_sdk::text_file::observe(&home)?.is_none();
+                let is_missing = text_files::text_file::observe(&home)?.is_none();
                 user.home = Some(home);
                 user.make_home = is_missing;
             }

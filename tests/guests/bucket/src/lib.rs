@@ -15,9 +15,10 @@ use runtime_sdk::{
     Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic,
     Effect, Footprint, HostCall as _, InterruptedOperation, NodeResult, Outcome, Output,
     Parameters, Presence, Prior, Progress, Rules, Semantics, StateType, TestedState, Validation,
-    Value, json, readers, text_file, values,
+    Value, json, values,
 };
 use serde::{Deserialize, Serialize};
+use text_files::{readers, text_file};
 
 pub struct Bucket;
 

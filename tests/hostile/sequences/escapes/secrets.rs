@@ -244,8 +244,7 @@ fn undo_uses_no_secret_that_policy_has_withdrawn() {
         times: 1,
     };
     let steps = json!([{ "Request": request }, { "Request": post("without-secret", "") }]);
-    let calls =
-        [check, call("http#change", &[post("a", "")], 1), call("undo#offer", &[steps], 1)];
+    let calls = [check, call("http#change", &[post("a", "")], 1), call("undo#offer", &[steps], 1)];
     let case = case(Mounts::None, calls);
     let world = World::of(&case);
     let policy = world.machine.read(POLICY);

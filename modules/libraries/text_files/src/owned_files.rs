@@ -1,11 +1,11 @@
 //! Files that a resource owns as a whole, such as the list and the key of a package repository. For
-//! [`StateType`](crate::StateType)s whose state consists of such files.
+//! [`StateType`](runtime_sdk::StateType)s whose state consists of such files.
 
 use serde::Serialize;
 
-use crate::files::{Attributes, Content, Detail, Kind, Object, discard_staged};
-use crate::node::unchanged;
-use crate::{
+use runtime_sdk::files::{Attributes, Content, Detail, Kind, Object, discard_staged};
+use runtime_sdk::node::unchanged;
+use runtime_sdk::{
     Action, Change, Diagnostic, Effect, Footprint, HostCall as _, InterruptedOperation, NodeResult,
     Presence, Progress,
 };

@@ -202,7 +202,7 @@ impl Dialect {
             code.find('=').or_else(|| if self == Self::Ini { code.find(':') } else { None });
         match (self, separator) {
             (Self::Shell, at) => at
-                .filter(|at| crate::processes::is_variable_name(&text[..*at]))
+                .filter(|at| runtime_sdk::processes::is_variable_name(&text[..*at]))
                 .map(|at| (&text[..at], offset(&text[at + 1..]))),
             (_, Some(at)) => Some((text[..at].trim_end(), offset(text[at + 1..].trim_start()))),
             (_, None) => Some((code.trim_end(), None)),

@@ -8,15 +8,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::assignments::Assignment;
-use crate::files::{Attributes, Content, Detail, Kind, Object, Observation, discard_staged};
-use crate::node::unchanged;
 use crate::readers::{self, Reader};
-use crate::values::{secret_slot, secrets_in};
-use crate::{
-    Action, Capability, Catalog, Change, Context, Definition, DefinitionResult, Diagnostic, Edge,
-    Effect, Footprint, HostCall as _, InterruptedOperation, Mode, NodeResult, Outcome, Ownership,
-    Peer, PlannedKind, PlannedObject, Progress, ResourceId, Semantics, StateType, Validation,
-    ValidationProgram, json, path,
+use runtime_sdk::files::{Attributes, Content, Detail, Kind, Object, Observation, discard_staged};
+use runtime_sdk::node::unchanged;
+use runtime_sdk::values::{secret_slot, secrets_in};
+use runtime_sdk::{
+    Action, Capability, Change, Context, Definition, DefinitionResult, Diagnostic, Effect,
+    Footprint, HostCall as _, InterruptedOperation, Mode, NodeResult, Outcome, Ownership,
+    PlannedKind, PlannedObject, Progress, Semantics, Validation, ValidationProgram, json, path,
 };
 
 /// Maximum size of the file, in bytes.
@@ -103,36 +102,12 @@ impl TextFile<'_> {
         ]
     }
 
-    /// Returns the orders of a resource after those that create its file or a directory above it.
-    pub fn edges(id: &ResourceId, catalog: &Catalog) -> Vec<Edge> {
-        let paths = catalog.find(id).map(|own| own.affected_paths).unwrap_or_default();
-        // `permissions` comes after all that it covers.
-        let above = paths
-            .iter()
-            .flat_map(|path| catalog.above(path))
-            .filter(|peer| peer.id.type_name != "permissions");
-        let above = above
-            .map(|peer| Edge::after(id, &peer.id, "a directory is applied before its contents"));
-        let creates = |peer: &Peer| {
-            matches!(peer.id.type_name.as_str(), "file" | "user")
-                && peer.affected_paths.iter().any(|path| paths.contains(path))
-        };
-        let same = paths.iter().flat_map(|path| catalog.within(path)).filter(creates);
-        above
-            .chain(
-                same.map(|peer| {
-                    Edge::after(id, &peer.id, "an object is created before it is filled")
-                }),
-            )
-            .collect()
-    }
-
     /// Returns the footprint of a resource that changes some parts of the file: those with
     /// the names in `parts`.
     pub fn footprint(
         path: &str,
         validate: Option<&ValidationProgram>,
-        parts: impl IntoIterator<Item = impl Into<crate::Part>>,
+        parts: impl IntoIterator<Item = impl Into<runtime_sdk::Part>>,
     ) -> Footprint {
         let edits = parts.into_iter().map(|part| Effect::edit_path(path, part));
         let effects = edits
@@ -147,7 +122,7 @@ impl TextFile<'_> {
     /// If an attribute is invalid.
     pub fn semantics(
         &self,
-        parts: impl IntoIterator<Item = impl Into<crate::Part>>,
+        parts: impl IntoIterator<Item = impl Into<runtime_sdk::Part>>,
     ) -> DefinitionResult<Semantics> {
         let Self { path, validate, .. } = self;
         path::check(path).map_err(|error| error.at("path"))?;
@@ -212,7 +187,7 @@ impl TextFile<'_> {
             return Ok(());
         }
         if text.lines().any(|line| line.starts_with('#') && line.contains(CLOUD_INIT_NOTICE)) {
-            crate::log::warning(&format!(
+            runtime_sdk::log::warning(&format!(
                 "cloud-init writes `{path}` again at each boot; change its template in `/etc/cloud/templates` too, or turn `manage_etc_hosts` off"
             ));
         }
@@ -310,8 +285,8 @@ pub fn reveal<D: Serialize + DeserializeOwned>(desired: &D) -> NodeResult<Option
     }
     for secret in secrets {
         let name = format!("secret:{}", secret_slot(secret).unwrap_or_default());
-        let bytes =
-            crate::assets::read(&name, 0, u32::MAX).before_change("read a sensitive value")?;
+        let bytes = runtime_sdk::assets::read(&name, 0, u32::MAX)
+            .before_change("read a sensitive value")?;
         *secret = String::from_utf8_lossy(&bytes).into();
     }
     serde_json::from_value(value)
@@ -349,10 +324,80 @@ pub fn open(path: &str) -> NodeResult<(Object, Option<Observation>)> {
     Ok((object, found))
 }
 
-impl<T: TextFileType> StateType for T {
-    type State = TextState;
+/// Implements `StateType` for a [`TextFileType`].
+#[macro_export]
+macro_rules! state_of_text_file {
+    ($type:ty) => {
+        const _: () = {
+            use runtime_sdk::{
+                Action, Change, Context, InterruptedOperation, NodeResult, Outcome, PlannedObject,
+                Validation,
+            };
+            use $crate::text_file::{TextEdit, TextState};
 
-    fn read(desired: &T::Desired, context: &Context) -> NodeResult<TextState> {
+            type Desired = <$type as runtime_sdk::Definition>::Desired;
+            type Edit = TextEdit<$type>;
+
+            impl runtime_sdk::StateType for $type {
+                type State = TextState;
+
+                fn read(desired: &Desired, context: &Context) -> NodeResult<TextState> {
+                    Edit::read(desired, context)
+                }
+
+                fn expected_changes(
+                    desired: &Desired,
+                    state: &TextState,
+                ) -> NodeResult<Vec<Change>> {
+                    Edit::expected_changes(desired, state)
+                }
+
+                fn obstacle(desired: &Desired, state: &TextState) -> Option<String> {
+                    Edit::obstacle(desired, state)
+                }
+
+                fn reason_to_stay(desired: &Desired, state: &TextState) -> Option<String> {
+                    Edit::reason_to_stay(desired, state)
+                }
+
+                fn action(desired: &Desired, state: &TextState) -> Action {
+                    Edit::action(desired, state)
+                }
+
+                fn planned(desired: &Desired, state: &TextState) -> Vec<PlannedObject> {
+                    Edit::planned(desired, state)
+                }
+
+                fn validation(desired: &Desired, state: &TextState) -> Option<Validation> {
+                    Edit::validation(desired, state)
+                }
+
+                fn apply(
+                    desired: &Desired,
+                    state: &TextState,
+                    context: &Context,
+                ) -> NodeResult<Outcome> {
+                    Edit::apply(desired, state, context)
+                }
+
+                fn recover(
+                    desired: &Desired,
+                    operation: &InterruptedOperation,
+                    context: &Context,
+                ) -> NodeResult<()> {
+                    Edit::recover(desired, operation, context)
+                }
+            }
+        };
+    };
+}
+
+/// The functions of `StateType` for a [`TextFileType`], which [`state_of_text_file!`] calls.
+pub struct TextEdit<T>(std::marker::PhantomData<T>);
+
+#[allow(missing_docs, reason = "`StateType` describes them")]
+impl<T: TextFileType> TextEdit<T> {
+    pub fn read(desired: &T::Desired, context: &Context) -> NodeResult<TextState> {
         let narrowed = if context.is_removal || context.precedes_removal() {
             T::for_removal(desired)
         } else {
@@ -401,8 +446,7 @@ impl<T: TextFileType> StateType for T {
             Some(program) => Some(program.validation(path)),
             None => readers::validation(path)?,
         };
-        let action =
-            if changes_text { <T as TextFileType>::action(desired, &text) } else { Action::Update };
+        let action = if changes_text { T::action(desired, &text) } else { Action::Update };
         Ok(TextState {
             exists,
             text,
@@ -415,7 +459,7 @@ impl<T: TextFileType> StateType for T {
         })
     }
 
-    fn expected_changes(desired: &T::Desired, state: &TextState) -> NodeResult<Vec<Change>> {
+    pub fn expected_changes(desired: &T::Desired, state: &TextState) -> NodeResult<Vec<Change>> {
         let change = |reason: &str| Change::new(T::ATTRIBUTE, None, None, reason);
         let own = match &state.edited {
             Some(text) if *text == state.text => {
@@ -430,7 +474,7 @@ impl<T: TextFileType> StateType for T {
         Ok(own.into_iter().chain(state.ownership.iter().cloned()).collect())
     }
 
-    fn obstacle(desired: &T::Desired, state: &TextState) -> Option<String> {
+    pub fn obstacle(desired: &T::Desired, state: &TextState) -> Option<String> {
         let TextFile { path, create, .. } = T::file(desired);
         let missing = (!state.exists && !create).then(|| {
             format!("`{path}` does not exist; add `create = true` if nothing else creates it")
@@ -438,15 +482,15 @@ impl<T: TextFileType> StateType for T {
         missing.or_else(|| state.overridden.clone())
     }
 
-    fn reason_to_stay(desired: &T::Desired, state: &TextState) -> Option<String> {
-        <T as TextFileType>::reason_to_stay(desired, &state.text)
+    pub fn reason_to_stay(desired: &T::Desired, state: &TextState) -> Option<String> {
+        T::reason_to_stay(desired, &state.text)
     }
 
-    fn action(_desired: &T::Desired, state: &TextState) -> Action {
+    pub fn action(_desired: &T::Desired, state: &TextState) -> Action {
         state.action
     }
 
-    fn planned(desired: &T::Desired, state: &TextState) -> Vec<PlannedObject> {
+    pub fn planned(desired: &T::Desired, state: &TextState) -> Vec<PlannedObject> {
         let path = T::file(desired).path.as_bytes();
         let mode = T::ownership(desired).mode.map(Mode::bits);
         let object = |text: &String| PlannedObject {
@@ -459,11 +503,15 @@ impl<T: TextFileType> StateType for T {
         state.edited.iter().map(object).collect()
     }
 
-    fn validation(_desired: &T::Desired, state: &TextState) -> Option<Validation> {
+    pub fn validation(_desired: &T::Desired, state: &TextState) -> Option<Validation> {
         state.validation.clone()
     }
 
-    fn apply(desired: &T::Desired, state: &TextState, _context: &Context) -> NodeResult<Outcome> {
+    pub fn apply(
+        desired: &T::Desired,
+        state: &TextState,
+        _context: &Context,
+    ) -> NodeResult<Outcome> {
         let file = T::file(desired);
         let mut attributes = T::ownership(desired).attributes()?;
         let mut progress = Progress::new();
@@ -481,7 +529,7 @@ impl<T: TextFileType> StateType for T {
         Ok(Outcome::changed())
     }
 
-    fn recover(
+    pub fn recover(
         desired: &T::Desired,
         operation: &InterruptedOperation,
         _context: &Context,

@@ -2,9 +2,9 @@
 //! have no effect.
 
 use crate::assignments::{Assignment, Dialect};
-use crate::files::{Detail, Kind, Object};
 use crate::text_file::{observe, read_text};
-use crate::{Diagnostic, Effect, HostCall as _, NodeResult, Validation, ValidationProgram};
+use runtime_sdk::files::{Detail, Kind, Object};
+use runtime_sdk::{Diagnostic, Effect, HostCall as _, NodeResult, Validation, ValidationProgram};
 
 /// Names in the files of OpenSSH whose values add up.
 const SSH_CUMULATIVE_KEYS: [&str; 17] = [
