@@ -10,11 +10,11 @@ use serde_json::Value;
 use crate::bindings::exports::runtime::module::{self, definition as pure, lifecycle};
 use crate::catalog::HostCatalog;
 use crate::node::{NodeResult, unchanged};
-use crate::resource_type::{CheckResult, Needed, Reading, Verification};
+use crate::resource_type::{CheckResult, Reading, Verification};
 use crate::{
-    AssetRef, Catalog, Change, Context, Definition, DefinitionResult, Diagnostic, Edge, Footprint,
-    InterruptedOperation, Outcome, Parameters, Prior, RecordedState, ResourceId, ResourceType,
-    Safety, Semantics, TestedState, json,
+    AssetRef, Block, Catalog, Change, Context, Definition, DefinitionResult, Diagnostic, Edge,
+    Footprint, InterruptedOperation, Outcome, Parameters, Prior, RecordedState, ResourceId,
+    ResourceType, Safety, Semantics, TestedState, Type, json,
 };
 
 /// The component of a [`ResourceType`]. See
@@ -29,22 +29,35 @@ pub(crate) fn describe<T: Definition>() -> pure::Description {
     if let Some(field) = T::rules().missing_field::<T::Desired>() {
         panic!("a rule selects `{field}`, but the desired state has no field with this name");
     }
+    let blocks = T::blocks();
+    let more = server_key(&blocks);
     let mut description = pure::Description {
         type_name: T::TYPE.into(),
         schema_version: T::SCHEMA_VERSION,
         summary: T::SUMMARY.into(),
-        attributes: T::attributes().into_iter().map(Into::into).collect(),
-        blocks: T::blocks().into_iter().map(Into::into).collect(),
-        outputs: T::outputs().into_iter().map(Into::into).collect(),
+        attributes: descriptors(T::attributes()),
+        blocks: descriptors(blocks),
+        outputs: descriptors(T::outputs()),
         ensure: T::ensure(),
         capabilities: T::capabilities(),
         selectors: T::rules().selectors(),
         has_providers: T::HAS_PROVIDERS,
         holds_data: T::HOLDS_DATA,
-        more: Vec::new(),
+        more,
     };
     T::amend(&mut description);
     description
+}
+
+fn descriptors<T: Into<W>, W>(items: Vec<T>) -> Vec<W> {
+    items.into_iter().map(Into::into).collect()
+}
+
+/// Returns the entry of `more` that names the attribute with the server, if the type has one.
+fn server_key(blocks: &[Block]) -> Vec<(String, String)> {
+    let attributes = blocks.iter().flat_map(Block::described);
+    let servers = attributes.filter(|attribute| *attribute.kind() == Type::Origin);
+    servers.map(|server| ("!server".to_owned(), Value::from(server.name()).to_string())).collect()
 }
 
 fn parse_json(text: &str) -> DefinitionResult<Value> {
@@ -103,60 +116,49 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
     fn check(state: String, context: Context) -> NodeResult<lifecycle::CheckResult> {
         check_keys(&context.more)?;
         let desired: T::Desired = decode_desired(&state)?;
-        Ok(match T::check(&desired, &context)? {
-            CheckResult::InSync(Reading { observed, outputs, refreshable, validation }) => {
-                let observed = encode_optional(observed.as_ref())?;
-                let outputs = encode_optional(outputs.as_ref())?;
-                lifecycle::CheckResult::InSync(lifecycle::Reading {
-                    observed,
-                    outputs,
-                    refreshable,
-                    validation,
-                })
-            }
-            CheckResult::Skipped(reason) => lifecycle::CheckResult::Skipped(reason),
-            CheckResult::CannotPlan(reason) => lifecycle::CheckResult::CannotPlan(reason),
-            CheckResult::NeedsApply(needed) => {
-                let Needed {
-                    action,
-                    changes,
-                    work,
-                    incomplete_preview,
-                    prerequisite,
-                    handles_refresh,
-                    planned,
-                    validation,
-                    stable_id,
-                    observed,
-                    requests,
-                    irreversible,
-                    needs_reboot,
-                } = needed;
-                let held = HeldWork::<T> {
-                    desired,
-                    work,
-                    is_applied: Cell::new(false),
-                    applied: OnceCell::new(),
-                };
-                lifecycle::CheckResult::NeedsApply(lifecycle::Needed {
-                    action,
-                    changes: sort_by_attribute(changes),
-                    work: lifecycle::Work::new(held),
-                    incomplete_preview,
-                    prerequisite,
-                    handles_refresh,
-                    planned,
-                    validation,
-                    stable_id,
-                    observed: encode_optional(observed.as_ref())?,
-                    requests,
-                    irreversible,
-                    needs_reboot,
-                    more: Vec::new(),
-                })
-            }
-        })
+        let mut held = None;
+        let result = T::check(&desired, &context)?.map_work(|work| {
+            let is_applied = Cell::new(false);
+            let applied = OnceCell::new();
+            held = Some(lifecycle::Work::new(HeldWork::<T> { desired, work, is_applied, applied }));
+        });
+        encode_check(result, held)
     }
+}
+
+/// Converts the result of a check. `work` belongs to a result that needs an apply.
+fn encode_check(
+    result: CheckResult<()>,
+    work: Option<lifecycle::Work>,
+) -> NodeResult<lifecycle::CheckResult> {
+    Ok(match result {
+        CheckResult::InSync(Reading { observed, outputs, refreshable, validation }) => {
+            lifecycle::CheckResult::InSync(lifecycle::Reading {
+                observed: encode_optional(observed.as_ref())?,
+                outputs: encode_optional(outputs.as_ref())?,
+                refreshable,
+                validation,
+            })
+        }
+        CheckResult::Skipped(reason) => lifecycle::CheckResult::Skipped(reason),
+        CheckResult::CannotPlan(reason) => lifecycle::CheckResult::CannotPlan(reason),
+        CheckResult::NeedsApply(needed) => lifecycle::CheckResult::NeedsApply(lifecycle::Needed {
+            action: needed.action,
+            changes: sort_by_attribute(needed.changes),
+            work: work.expect("the result has had work"),
+            incomplete_preview: needed.incomplete_preview,
+            prerequisite: needed.prerequisite,
+            handles_refresh: needed.handles_refresh,
+            planned: needed.planned,
+            validation: needed.validation,
+            stable_id: needed.stable_id,
+            observed: encode_optional(needed.observed.as_ref())?,
+            requests: needed.requests,
+            irreversible: needed.irreversible,
+            needs_reboot: needed.needs_reboot,
+            more: Vec::new(),
+        }),
+    })
 }
 
 impl<T: Definition> module::content::Guest for Adapter<T> {

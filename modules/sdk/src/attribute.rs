@@ -8,6 +8,10 @@ use crate::bindings::exports::runtime::module::definition as wit;
 use crate::ensure::{Ensure, Vocabulary};
 use crate::values::secret_slot;
 
+const ORIGIN_PATTERN: &str = "https?://[^/]+/?";
+
+pub(crate) const ORIGIN_FORMAT: &str = "a URL without a path, such as `https://git.example.org`";
+
 /// The type of an attribute's value. The host checks values against it and never coerces them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Type {
@@ -23,6 +27,8 @@ pub enum Type {
     Any,
     /// The address of another resource.
     Resource,
+    /// The server of a type for an API, such as `https://git.example.org`. See [`Origin`](crate::simple::Origin).
+    Origin,
     /// A list of values of one type.
     List(Box<Type>),
     /// A map from names to values of one type.
@@ -60,7 +66,7 @@ impl Type {
         match self {
             Self::Any => true,
             _ if secret_slot(value).is_some() => true,
-            Self::String | Self::Text { .. } => value.is_string(),
+            Self::String | Self::Origin | Self::Text { .. } => value.is_string(),
             Self::Integer => value.as_i64().is_some(),
             Self::Number => value.is_number(),
             Self::Boolean => value.is_boolean(),
@@ -86,6 +92,7 @@ impl Type {
             Self::Boolean => json!("boolean"),
             Self::Any => json!("any"),
             Self::Resource => json!("resource"),
+            Self::Origin => Self::text(ORIGIN_PATTERN, ORIGIN_FORMAT).json(),
             Self::List(item) => json!({ "list": item.json() }),
             Self::Map(item) => json!({ "map": item.json() }),
             Self::Union(types) => {
@@ -97,6 +104,14 @@ impl Type {
     }
 }
 
+/// The part of a resource that a field of a simple type stands for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Place {
+    Own,
+    Configuration,
+    Output,
+}
+
 /// One attribute of a resource type.
 #[derive(Debug, Clone, PartialEq)]
 #[must_use = "an attribute has no effect until `attributes` returns it"]
@@ -104,6 +119,7 @@ pub struct Attribute {
     name: String,
     aliases: Vec<String>,
     kind: Type,
+    pub(crate) place: Place,
     flags: wit::AttributeFlags,
     default: Option<Value>,
     role: Option<crate::Role>,
@@ -115,11 +131,16 @@ pub struct Attribute {
 impl Attribute {
     /// Creates an attribute of this type.
     pub fn new(name: &str, kind: Type) -> Self {
+        let (place, flags) = match kind {
+            Type::Origin => (Place::Configuration, wit::AttributeFlags::IDENTITY),
+            _ => (Place::Own, wit::AttributeFlags::empty()),
+        };
         Self {
             name: name.into(),
             aliases: Vec::new(),
             kind,
-            flags: wit::AttributeFlags::empty(),
+            place,
+            flags,
             default: None,
             role: None,
             checksum_of: None,
@@ -199,6 +220,26 @@ impl Attribute {
     /// [`AssetSource::Url`](crate::AssetSource::Url). The value must be known on the controller.
     pub fn source(self) -> Self {
         self.flag(wit::AttributeFlags::SOURCE)
+    }
+
+    /// Puts the field of a [`Simple`](crate::simple::Simple) type into the block `configuration`, which a
+    /// manifest can write once for all resources of the type.
+    pub fn configuration(mut self) -> Self {
+        self.place = Place::Configuration;
+        self
+    }
+
+    /// Makes the field of a [`Simple`](crate::simple::Simple) type an output: `get` fills it, and no
+    /// manifest sets it.
+    pub fn output(mut self) -> Self {
+        self.place = Place::Output;
+        self
+    }
+
+    /// Returns the attribute as a block can have it.
+    pub(crate) fn not_exported(mut self) -> Self {
+        self.flags.remove(wit::AttributeFlags::EXPORTED);
+        self
     }
 
     /// Tells the host what the attribute means.

@@ -91,6 +91,10 @@ impl<'a> Parameters<'a> {
         Self::new(id, &DECLARATION)
     }
 
+    pub(crate) fn source(&self) -> &'a dyn Source {
+        self.source
+    }
+
     /// Returns the address of the resource.
     pub fn id(&self) -> &ResourceId {
         self.id
@@ -262,7 +266,9 @@ impl Source for Values {
     }
 
     fn children<'a>(&'a self, block: &str) -> Result<Vec<SourceChild<'a>>, ParameterError> {
-        Err(ParameterError::Unknown(block.to_owned()))
+        let Some(Value::Object(members)) = self.get(block) else { return Ok(Vec::new()) };
+        let attributes: Self = members.clone().into_iter().collect();
+        Ok(vec![SourceChild { label: None, parameters: Box::new(attributes) }])
     }
 }
 

@@ -106,6 +106,32 @@ pub enum CheckResult<W> {
     NeedsApply(Needed<W>),
 }
 
+impl<W> CheckResult<W> {
+    /// Converts the work, if the result has any.
+    pub(crate) fn map_work<V>(self, convert: impl FnOnce(W) -> V) -> CheckResult<V> {
+        match self {
+            Self::InSync(reading) => CheckResult::InSync(reading),
+            Self::Skipped(reason) => CheckResult::Skipped(reason),
+            Self::CannotPlan(reason) => CheckResult::CannotPlan(reason),
+            Self::NeedsApply(needed) => CheckResult::NeedsApply(Needed {
+                action: needed.action,
+                changes: needed.changes,
+                work: convert(needed.work),
+                incomplete_preview: needed.incomplete_preview,
+                prerequisite: needed.prerequisite,
+                handles_refresh: needed.handles_refresh,
+                planned: needed.planned,
+                validation: needed.validation,
+                stable_id: needed.stable_id,
+                observed: needed.observed,
+                requests: needed.requests,
+                irreversible: needed.irreversible,
+                needs_reboot: needed.needs_reboot,
+            }),
+        }
+    }
+}
+
 /// State of an object that needs no work.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Reading {

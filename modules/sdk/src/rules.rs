@@ -49,7 +49,7 @@ impl Rules {
     pub fn equal<T: DeserializeOwned + 'static>(
         mut self,
         attribute: &str,
-        same: fn(&T, &T) -> bool,
+        same: impl Fn(&T, &T) -> bool + 'static,
     ) -> Self {
         self.equality.push((attribute.into(), predicate(same)));
         self
@@ -66,7 +66,7 @@ impl Rules {
     pub fn replace_when<T: DeserializeOwned + 'static>(
         mut self,
         attribute: &str,
-        must_replace: fn(&T, &T) -> bool,
+        must_replace: impl Fn(&T, &T) -> bool + 'static,
     ) -> Self {
         self.replace_when.push((attribute.into(), predicate(must_replace)));
         self
@@ -83,7 +83,7 @@ impl Rules {
     pub fn replace_on_drift<T: DeserializeOwned + 'static>(
         mut self,
         output: &str,
-        must_replace: fn(&T, &T) -> bool,
+        must_replace: impl Fn(&T, &T) -> bool + 'static,
     ) -> Self {
         self.drift.push((output.into(), predicate(must_replace)));
         self
@@ -91,7 +91,7 @@ impl Rules {
 
     /// Names the output with the id of the object. An object keeps its id, and no other object ever
     /// gets it, even under the same name. The host then never replaces or deletes an object that
-    /// somebody else has put in its place. Requires
+    /// somebody else has put in its place. A type that is not simple must then implement
     /// [`ResourceType::read`](crate::ResourceType::read).
     pub fn stable_id(mut self, output: &str) -> Self {
         self.stable_id = Some(output.into());
@@ -116,6 +116,13 @@ impl Rules {
             && self.replace_when.is_empty()
             && self.configuration.is_empty()
             && self.drift.is_empty())
+    }
+
+    /// Returns true if a change of an attribute from `prior` to `desired` replaces the object.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) fn replaces(&self, attribute: &str, prior: &Value, desired: &Value) -> bool {
+        self.replace.iter().any(|name| name == attribute)
+            || self.must_replace(attribute, prior, desired).unwrap_or(false)
     }
 
     /// Returns a selected field that the struct `D` lacks.
@@ -211,7 +218,7 @@ impl<'de> serde::Deserializer<'de> for FieldNames<'_> {
     }
 }
 
-fn predicate<T: DeserializeOwned + 'static>(ask: fn(&T, &T) -> bool) -> Predicate {
+fn predicate<T: DeserializeOwned + 'static>(ask: impl Fn(&T, &T) -> bool + 'static) -> Predicate {
     Box::new(move |left, right| {
         let decode = |value: &Value| match serde_json::from_value::<T>(value.clone()) {
             Err(_) if value.is_null() => Some(None),

@@ -10,7 +10,13 @@ use crate::field::{AttributeField, BlockShape, Default, FieldKind, Optionality};
 
 /// Generates the implementation for a struct.
 pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
-    implementation(input, &fields(input)?)
+    let fields = fields(input)?;
+    for field in &fields {
+        if let Some(span) = field.options.configuration.or(field.options.output) {
+            return Err(field.wrong(span, "has an option that only `#[derive(Resource)]` takes"));
+        }
+    }
+    implementation(input, &fields)
 }
 
 /// Generates the implementation for a struct with these fields.
@@ -167,11 +173,13 @@ fn descriptor(field: &AttributeField<'_>) -> Option<TokenStream> {
     let exported = options.exported.map(|_| quote!(.exported()));
     let source = options.source.map(|_| quote!(.source()));
     let destructive = options.destructive.map(|_| quote!(.destructive()));
+    let configuration = options.configuration.map(|_| quote!(.configuration()));
+    let output = options.output.map(|_| quote!(.output()));
     let role = options.role.as_ref().map(|role| quote!(.role(::runtime_sdk::Role::#role)));
     let checksum_of = options.checksum_of.as_ref().map(|of| quote!(.checksum_of(#of)));
     let deprecated = options.deprecated.as_ref().map(|advice| quote!(.deprecated(#advice)));
     Some(
-        quote!(#start #(#aliases)* #sensitive #identity #exported #source #destructive #role #checksum_of #deprecated .doc(#doc)),
+        quote!(#start #(#aliases)* #sensitive #identity #exported #source #destructive #configuration #output #role #checksum_of #deprecated .doc(#doc)),
     )
 }
 

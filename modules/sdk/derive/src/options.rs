@@ -7,7 +7,7 @@ use syn::spanned::Spanned as _;
 use syn::{Attribute, LitBool, LitStr, Token};
 
 /// All option names, for the error about an unknown one.
-const OPTION_NAMES: &str = "`alias`, `block`, `checksum_of`, `default`, `deprecated`, `destructive`, `ensure`, `exported`, `identity`, `name`, `nullable`, `required`, \
+const OPTION_NAMES: &str = "`alias`, `block`, `checksum_of`, `configuration`, `default`, `deprecated`, `destructive`, `ensure`, `exported`, `identity`, `name`, `nullable`, `output`, `required`, \
                      `role`, `sensitive` or `source`";
 
 /// The options of a field, with their positions for errors.
@@ -28,6 +28,8 @@ pub struct Options {
     pub required: Option<Span>,
     pub ensure: Option<Span>,
     pub block: Option<Span>,
+    pub configuration: Option<Span>,
+    pub output: Option<Span>,
 }
 
 impl Options {
@@ -57,6 +59,8 @@ impl Options {
             "required" => set_once(&mut self.required, meta, meta.path.span()),
             "ensure" => set_once(&mut self.ensure, meta, meta.path.span()),
             "block" => set_once(&mut self.block, meta, meta.path.span()),
+            "configuration" => set_once(&mut self.configuration, meta, meta.path.span()),
+            "output" => set_once(&mut self.output, meta, meta.path.span()),
             "role" => set_once(&mut self.role, meta, meta.value()?.parse()?),
             "checksum_of" => set_once(&mut self.checksum_of, meta, meta.value()?.parse()?),
             "deprecated" => set_once(&mut self.deprecated, meta, meta.value()?.parse()?),

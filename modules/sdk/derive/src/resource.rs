@@ -4,7 +4,7 @@ use proc_macro2::TokenStream;
 use quote::quote;
 use syn::{DeriveInput, LitStr};
 
-use crate::field::FieldKind;
+use crate::field::{FieldKind, Optionality};
 use crate::{attributes, docs};
 
 /// Generates the implementations for a struct, and exports its component.
@@ -32,9 +32,19 @@ pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
                 "cannot be in a simple type, which has no blocks and gets its own `ensure`";
             return Err(field.wrong(field.ident.span(), message));
         }
+        let is_optional = matches!(field.kind, FieldKind::Attribute(_, Optionality::Optional));
+        if let Some(span) = field.options.output
+            && (!is_optional || field.options.identity.or(field.options.configuration).is_some())
+        {
+            let message = "is an output: give it the type `Option`, and no other option";
+            return Err(field.wrong(span, message));
+        }
         field.options.exported = field.options.exported.or(field.options.identity);
     }
-    if fields.iter().all(|field| field.options.identity.is_none()) {
+    if fields
+        .iter()
+        .all(|field| field.options.identity.is_none() || field.options.configuration.is_some())
+    {
         return Err(wrong("add `#[attribute(identity)]` to the fields that name the object"));
     }
     let attributes = attributes::implementation(input, &fields)?;

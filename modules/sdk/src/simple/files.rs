@@ -1,6 +1,7 @@
 //! Whole text files of at most 1 MiB, and directories. [`Need::file`](super::Need::file) and
 //! [`Need::directory`](super::Need::directory) allow them.
 
+use super::undo::require_real_change;
 use super::{Error, Result, host};
 use crate::{HostError, Text};
 
@@ -22,11 +23,13 @@ pub fn read_file(path: &str) -> Result<Option<String>> {
 /// mode, and an undo brings the old text back. Text with a secret or its hash makes it a secret file,
 /// which only [`Need::secret_files`](super::Need::secret_files) can read again.
 pub fn write_file(path: &str, text: impl Into<Text>) -> Result<()> {
+    require_real_change()?;
     host::files::write(path, &text.into(), None, None).map_err(failed("write", path))
 }
 
 /// Removes the regular file, if it exists.
 pub fn remove_file(path: &str) -> Result<()> {
+    require_real_change()?;
     host::files::remove(path).map_err(failed("remove", path))
 }
 
@@ -38,11 +41,13 @@ pub fn list_directory(path: &str) -> Result<Option<Vec<String>>> {
 /// Creates a directory for the user `owner` in an existing one, unless it exists. Another user than
 /// root needs [`Need::OWNERS`](super::Need::OWNERS).
 pub fn make_directory(path: &str, owner: &str) -> Result<()> {
+    require_real_change()?;
     host::files::make_directory(path, user_id(owner)?).map_err(failed("create", path))
 }
 
 /// Removes a directory with everything in it.
 pub fn remove_directory(path: &str) -> Result<()> {
+    require_real_change()?;
     host::files::remove_tree(path).map_err(failed("remove", path))
 }
 
@@ -75,12 +80,14 @@ impl FileAccess<'_> {
 
     /// Gives an existing file this owner and mode.
     pub fn apply_to(self, path: &str) -> Result<()> {
+        require_real_change()?;
         host::files::set_access(path, user_id(self.owner)?, self.mode)
             .map_err(failed("change", path))
     }
 
     /// Like [`write_file`], with this owner and mode from the first byte on.
     pub fn write(self, path: &str, text: impl Into<Text>) -> Result<()> {
+        require_real_change()?;
         host::files::write(path, &text.into(), Some(user_id(self.owner)?), Some(self.mode))
             .map_err(failed("write", path))
     }

@@ -2,9 +2,9 @@
 
 use crate::HostError;
 #[cfg(not(target_family = "wasm"))]
-pub(super) use crate::testing::fake_host::{files, http, processes, secrets};
+pub(super) use crate::testing::fake_host::{files, http, processes, secrets, undo};
 #[cfg(target_family = "wasm")]
-pub(super) use crate::{http, processes, secrets};
+pub(super) use crate::{http, processes, secrets, undo};
 
 pub(crate) type HostResult<T> = Result<T, HostError>;
 

@@ -32,17 +32,21 @@
 //! ```
 //!
 //! The SDK derives the rest: `ensure`, the desired state, the claim, effects and requests,
-//! validation, the changes of a plan, and the view for tests. The derive also exports the
-//! component. [`FakeHost`](crate::testing::FakeHost) tests such a type without a node.
+//! validation, the changes of a plan, the undo of requests, and the view for tests. The derive also
+//! exports the component. [`FakeHost`](crate::testing::FakeHost) tests such a type without a node.
 
+mod definition;
 mod files;
 pub(crate) mod host;
+mod lifecycle;
 mod need;
 mod order;
+mod origin;
 mod request;
 mod secret;
 mod simple_type;
 mod tool;
+mod undo;
 
 use std::time::Duration;
 
@@ -50,14 +54,16 @@ pub use self::files::{
     FileAccess, is_owned_by, list_directory, make_directory, read_file, remove_directory,
     remove_file, write_file,
 };
+pub use self::lifecycle::{is_live, is_removal, last_declared};
 pub use self::need::Need;
 pub use self::order::Order;
+pub use self::origin::Origin;
 pub use self::request::{Request, url_encoded};
 pub use self::secret::{IfMatches, Scheme, Secret};
-pub use self::simple_type::{SimpleType, is_live, is_removal, last_declared};
+pub use self::simple_type::SimpleType;
 pub use self::tool::{Call, Tool, shell_quoted};
 use crate::bindings::exports::runtime::module::definition::Description;
-pub use crate::{AttributeType, Diagnostic, Encoding, Text, Value};
+pub use crate::{AttributeType, Diagnostic, Encoding, Rules, Text, Value};
 use crate::{Attributes, DefinitionResult, HostError, Output};
 pub use runtime_sdk_derive::Resource;
 
@@ -105,6 +111,14 @@ impl Error {
         }
     }
 
+    /// Returns the sentence that says what is wrong.
+    pub fn message(&self) -> &str {
+        match self {
+            Self::Failed(diagnostic) | Self::Denied(diagnostic) => &diagnostic.message,
+            Self::NotReady(reason) | Self::Skipped(reason) => reason,
+        }
+    }
+
     /// Converts the error of a host call. `doing` completes the sentence "cannot …".
     pub fn of_host(doing: &str, error: &HostError) -> Self {
         let diagnostic =
@@ -122,6 +136,11 @@ impl Error {
 /// `holds_data` there sets [`Definition::HOLDS_DATA`](crate::Definition::HOLDS_DATA). Fields have the
 /// options of [`Attributes`](trait@Attributes), except for blocks, and must be `Serialize`. Those with
 /// `identity` name the object: no two resources can have equal values in all of them.
+///
+/// Two more options say that a field is no attribute of the resource:
+///
+/// - `configuration`: it belongs to the block `configuration`, as an [`Origin`] and its token do.
+/// - `output`: [`Simple::get`] fills it, and other resources can read it. Its type is an `Option`.
 pub trait Resource: Attributes + 'static {
     /// Name of the type.
     const TYPE: &'static str;
@@ -140,6 +159,19 @@ pub trait Resource: Attributes + 'static {
 pub trait Simple: Resource {
     /// Everything that the functions use on the node. The policy rule follows from it.
     const NEEDS: &[Need];
+
+    /// Version of the attributes, from 1. Increase it if a recorded value changes its name or its
+    /// meaning, and implement [`migrate`](Self::migrate).
+    const VERSION: u32 = 1;
+
+    /// True if an undo is derived from [`set`](Self::set) and [`delete`](Self::delete). The SDK calls
+    /// them once more, with the earlier values, and records their requests and programs instead of
+    /// making them. By default this holds for a type that changes a server with requests.
+    const DERIVES_UNDO: bool = Need::changes_server(Self::NEEDS);
+
+    /// True if the type knows without a trial which of its changes have no undo.
+    #[doc(hidden)]
+    const IS_DECLARED: bool = false;
 
     /// Time limit for one resource.
     const TIMEOUT: Duration = Duration::from_secs(300);
@@ -163,6 +195,18 @@ pub trait Simple: Resource {
 
     /// True if a wrong change can lock the operator out. `--on` then confirms the run with a new login.
     const MAY_END_LOGIN: bool = false;
+
+    /// Returns the rules for equality and replacement, and names the stable id. None by default.
+    fn rules() -> Rules {
+        Rules::new()
+    }
+
+    /// Converts the attributes that a run has recorded under an older [`VERSION`](Self::VERSION).
+    /// They are a JSON object. Pure: no host calls.
+    fn migrate(from_version: u32, _attributes: Value) -> Result<Value> {
+        let name = Self::TYPE;
+        Err(Error::new(format!("`{name}` cannot migrate state from schema version {from_version}")))
+    }
 
     /// Returns what this declaration needs of a real machine, such as `Facilities::NETWORK`. A rehearsal then
     /// reports it as not rehearsed, and not as failed.
@@ -205,7 +249,7 @@ pub trait Simple: Resource {
         Ok(Vec::new())
     }
 
-    /// Returns the reason why a type with [`Need::UNDO`] cannot undo this change. The plan shows it.
+    /// Returns the reason why a type that has an undo cannot undo this change. The plan shows it.
     fn why_no_undo(&self, _action: crate::Action) -> Option<String> {
         None
     }
@@ -219,11 +263,12 @@ pub trait Simple: Resource {
     /// repeat after it was interrupted.
     fn set(&self, found: Option<&Self>) -> Result<()>;
 
-    /// Deletes the object, which exists.
+    /// Deletes the object, which exists. `self` has the outputs that [`get`](Self::get) has found.
     fn delete(&self) -> Result<()>;
 
     /// Returns true if the object exists. With `ensure = "absent"`, the SDK calls only this and
-    /// [`delete`](Self::delete), and `self` may have nothing but its identity.
+    /// [`delete`](Self::delete), and `self` may have nothing but its identity. For a type with fields that
+    /// are outputs, it calls `get` instead.
     fn exists(&self) -> Result<bool> {
         Ok(self.get()?.is_some())
     }
@@ -264,6 +309,12 @@ pub trait Simple: Resource {
     /// next check decides what is left to do.
     fn recover(&self) -> Result<()> {
         Ok(())
+    }
+
+    /// Replaces `HOLDS_DATA`, for a type that learns it when it is loaded.
+    #[doc(hidden)]
+    fn holds_data() -> bool {
+        Self::HOLDS_DATA
     }
 
     /// Replaces `NEEDS`, for a type that learns them when it is loaded.

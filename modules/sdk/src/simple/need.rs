@@ -1,7 +1,10 @@
 //! Files, programs and servers that a simple type uses. The SDK derives requests and effects from them.
 
-use super::{Scheme, Tool, require};
+use super::{Origin, Scheme, Tool, require};
 use crate::{Capability, DefinitionError, DefinitionResult, Effect, Footprint, Value};
+
+/// Stands for the server of a type in the form of a secret.
+const ANY_SERVER: &str = "*";
 
 /// Something that a [`Simple`](super::Simple) type uses. [`Tool::need`] returns that of a program.
 #[derive(Debug, Clone, Copy)]
@@ -25,7 +28,7 @@ pub(super) enum NeedKind {
     Input { attribute: &'static str },
     Unit { name: &'static str },
     Firewall { table: &'static str, actions: &'static [&'static str] },
-    Http { action: &'static str, pattern: &'static str },
+    Http { changes: bool, pattern: &'static str },
     Secret { form: &'static str },
     Header { origin: &'static str, name: &'static str },
 }
@@ -117,14 +120,15 @@ impl Need {
         Self::new(NeedKind::Path { scope, attribute, is_tree: true })
     }
 
-    /// Sends requests that change nothing, also in a plan: `GET http://127.0.0.1:3000/api/**`.
+    /// Sends requests that change nothing, also in a plan: `GET /api/**` at the server of the type's
+    /// [`Origin`], or `GET http://127.0.0.1:3000/api/**` for a type without one.
     pub const fn http_read(pattern: &'static str) -> Self {
-        Self::new(NeedKind::Http { action: "read", pattern })
+        Self::new(NeedKind::Http { changes: false, pattern })
     }
 
     /// Sends requests that change the server. `*` is any method.
     pub const fn http_change(pattern: &'static str) -> Self {
-        Self::new(NeedKind::Http { action: "change", pattern })
+        Self::new(NeedKind::Http { changes: true, pattern })
     }
 
     /// Hashes secrets with this scheme, and compares them with such hashes.
@@ -135,6 +139,40 @@ impl Need {
     /// Sends secrets in the header `name` of requests to this origin, such as `http://127.0.0.1:3000`.
     pub const fn header(origin: &'static str, name: &'static str) -> Self {
         Self::new(NeedKind::Header { origin, name })
+    }
+
+    /// Sends the secrets of the block `configuration` in this header, to the server of the type's [`Origin`].
+    pub const fn token(header: &'static str) -> Self {
+        Self::header(ANY_SERVER, header)
+    }
+
+    /// Returns true if one of `needs` is for requests that change a server.
+    pub(super) const fn changes_server(needs: &[Self]) -> bool {
+        match needs {
+            [] => false,
+            [Self { kind: NeedKind::Http { changes: true, .. }, .. }, ..] => true,
+            [_, others @ ..] => Self::changes_server(others),
+        }
+    }
+
+    /// Returns true for a program or request that changes something, and so can be a step of an undo.
+    pub(super) fn is_step(&self) -> bool {
+        match self.kind {
+            NeedKind::Program(tool) => tool.can_change(),
+            NeedKind::Http { changes, .. } => changes,
+            _ => false,
+        }
+    }
+
+    /// Returns true for a file that the module writes, and for an undo of its own.
+    pub(super) fn excludes_derived_undo(&self) -> bool {
+        matches!(
+            self.kind,
+            NeedKind::Undo
+                | NeedKind::Path { is_tree: false, .. }
+                | NeedKind::NamedFile { .. }
+                | NeedKind::Shared { is_written: false, .. }
+        )
     }
 
     pub(super) fn capabilities(&self) -> Vec<Capability> {
@@ -188,7 +226,8 @@ impl Need {
                 };
                 actions.iter().map(request).collect()
             }
-            NeedKind::Http { action, pattern } => {
+            NeedKind::Http { changes, pattern } => {
+                let action = http_action(changes);
                 vec![Capability::new("http", action, pattern, &format!("to {action} the object"))]
             }
             NeedKind::Secret { form } => secret(form),
@@ -212,7 +251,13 @@ impl Need {
         footprint: &mut Footprint,
         identity: &[(String, Value)],
         key: &str,
+        server: Option<&Origin>,
     ) -> DefinitionResult<()> {
+        let server = || {
+            let message =
+                "`NEEDS` has a request or token without a server, so one field must be an `Origin`";
+            server.map(Origin::as_str).ok_or_else(|| DefinitionError::Other(message.to_owned()))
+        };
         let text = |attribute: &str| {
             let value = identity.iter().find(|(name, _)| name == attribute);
             value.and_then(|(_, value)| value.as_str()).ok_or_else(|| {
@@ -293,13 +338,22 @@ impl Need {
                 let actions = actions.iter().map(|action| (*action).to_owned()).collect();
                 vec![Effect { actions, qualifier, ..Effect::firewall(table) }]
             }
-            NeedKind::Http { action, pattern } => vec![Effect::http(&origin(pattern), &[action])],
+            NeedKind::Http { changes, pattern } => {
+                let is_path = pattern.contains(" /");
+                let origin = if is_path { server()?.to_owned() } else { origin(pattern) };
+                vec![Effect::http(&origin, &[http_action(changes)])]
+            }
             NeedKind::Secret { form } => secret(form),
+            NeedKind::Header { origin: ANY_SERVER, name } => secret(&header_form(server()?, name)),
             NeedKind::Header { origin, name } => secret(&header_form(origin, name)),
         };
         footprint.effects.extend(effects);
         Ok(())
     }
+}
+
+fn http_action(changes: bool) -> &'static str {
+    if changes { "change" } else { "read" }
 }
 
 /// Returns the form of a secret in a header, as policy writes it.

@@ -3,9 +3,11 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Error, Result, host};
+use super::undo::{record_step, require_current_answer};
+use super::{Error, Result, Secret, host};
 use crate::http::{Request as RawRequest, Response};
-use crate::{HostError, Text};
+use crate::undo::Step;
+use crate::{Encoding, HostError, Text};
 
 /// Maximum size of a response's body, in bytes.
 const BODY_LIMIT: u32 = 4 << 20;
@@ -23,6 +25,18 @@ pub fn url_encoded(text: &str) -> String {
         }
     };
     text.bytes().map(encode).collect()
+}
+
+/// Converts compact JSON to a text that has a secret in the place of each of its slots.
+fn with_secrets(mut json: &str) -> Text {
+    let mut text = Text::empty();
+    while let Some((before, slot)) = json.split_once(r#"{"$secret":""#)
+        && let Some((slot, after)) = slot.split_once(r#""}"#)
+    {
+        text = text.plain(before).secret(slot, Encoding::Json);
+        json = after;
+    }
+    text.plain(json)
 }
 
 /// An HTTP request. [`Need::http_read`](super::Need::http_read) and
@@ -51,6 +65,11 @@ impl Request {
         self
     }
 
+    /// Adds the header `Authorization: Bearer TOKEN`. [`Need::token`](super::Need::token) allows it.
+    pub fn bearer(self, token: &Secret) -> Self {
+        self.header("Authorization", Text::from("Bearer ").secret(token, Encoding::Raw))
+    }
+
     /// Sets the body and its media type.
     pub fn body(self, content_type: &str, body: impl Into<Text>) -> Self {
         self.untyped_body(body).header("Content-Type", content_type)
@@ -62,10 +81,11 @@ impl Request {
         self
     }
 
-    /// Sets a body of JSON.
+    /// Sets a body of JSON. The host inserts each [`Secret`] in it, which needs
+    /// [`Need::PLAIN_SECRET`](super::Need::PLAIN_SECRET).
     pub fn json(self, value: &impl Serialize) -> Result<Self> {
         let body = serde_json::to_string(value).map_err(|_| Error::new("the body is no JSON"))?;
-        Ok(self.body("application/json", body))
+        Ok(self.body("application/json", with_secrets(&body)))
     }
 
     /// Sends a request that changes nothing, and returns the response with any status.
@@ -93,21 +113,19 @@ impl Request {
         parsed.map(Some).map_err(|_| Error::new("the response is not the expected JSON"))
     }
 
-    /// Sends a request that changes the server. No undo takes that back.
+    /// Sends a request that changes the server.
     ///
     /// # Errors
     /// For any other status than 2xx.
     pub fn change(&self) -> Result<()> {
+        if record_step(|| Step::Request(self.0.clone())) {
+            return Ok(());
+        }
         self.require_success(self.send(host::http::change)?).map(drop)
     }
 
-    /// Returns the request as a step for [`offer`](crate::undo::offer).
-    #[doc(hidden)]
-    pub fn into_raw(self) -> RawRequest {
-        self.0
-    }
-
     fn send(&self, send: fn(&RawRequest) -> host::HostResult<Response>) -> Result<Response> {
+        require_current_answer()?;
         send(&self.0).map_err(|error| match error {
             HostError::NotFound => Error::NotReady(format!("no server answers `{}`", self.line())),
             error => Error::of_host(&format!("send `{}`", self.line()), &error),

@@ -3,8 +3,10 @@
 use serde::de::DeserializeOwned;
 
 use super::need::NeedKind;
+use super::undo::{record_step, require_current_answer, require_real_change};
 use super::{Error, Need, Result, Secret, host};
 use crate::processes::{Command, Finished, Status, Unreachable};
+use crate::undo::Step;
 use crate::unstable::checks::{self, Answer};
 use crate::{Capability, Effect, HostError, Text};
 
@@ -218,6 +220,10 @@ impl Tool {
         self.actions.iter().map(request).chain(self.server.map(connect)).collect()
     }
 
+    pub(super) fn can_change(&self) -> bool {
+        self.actions.contains(&"run")
+    }
+
     /// Returns its effects, for such a type.
     pub fn effects(&self) -> Vec<Effect> {
         let server = self.server.map(|server| if server.contains('*') { "*" } else { server });
@@ -386,16 +392,20 @@ impl Call {
         (!stdout.trim().is_empty()).then(parse).transpose()
     }
 
-    /// Runs the program so that it changes the node. Only [`on_undo`](Self::on_undo) takes that back.
+    /// Runs the program so that it changes the node. An undo needs [`on_undo`](Self::on_undo), unless the type derives it.
     ///
     /// # Errors
     /// If it does not exit with 0. The message ends with its last output.
     pub fn run(&self) -> Result<()> {
+        if self.mistake.is_none() && record_step(|| Step::Program(self.command.clone())) {
+            return Ok(());
+        }
         self.require_success(self.start(host::processes::run)?).map(drop)
     }
 
     /// Like [`run`](Self::run), but returns the result with any exit code.
     pub fn try_run(&self) -> Result<Finished> {
+        require_real_change()?;
         self.start(host::processes::run)
     }
 
@@ -417,17 +427,12 @@ impl Call {
         self.start(host::processes::capture).map(|slot| Secret { slot })
     }
 
-    /// Returns the call as a step for [`offer`](crate::undo::offer).
-    #[doc(hidden)]
-    pub fn into_command(self) -> Command {
-        self.command
-    }
-
     fn start<T>(&self, start: fn(&Command) -> host::HostResult<T>) -> Result<T> {
         let program = &self.command.program;
         if let Some(mistake) = self.mistake {
             return Err(Error::new(format!("cannot run `{program}`: {mistake}")));
         }
+        require_current_answer()?;
         start(&self.command).map_err(|error| match error {
             HostError::NotFound => Error::NotReady(format!("`{program}` does not exist")),
             HostError::WrongKind(reason) => Error::NotReady(reason),

@@ -1,16 +1,17 @@
-//! A host in memory, on which tests run the lifecycle of a [`Simple`] type without root.
+//! A host in memory, on which tests run the lifecycle of a type without root.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use super::Declaration;
 use crate::bindings::runtime::host::types::TextPart;
-use crate::processes::{Finished, Status};
+use crate::http::Request;
+use crate::processes::{Command, Finished, Status};
 use crate::simple::host::HostResult;
 use crate::simple::{Simple, SimpleType};
 use crate::{
-    Action, CheckResult, Context, HostError, LifecycleError, OperationReason, ResourceType, Text,
-    Verification,
+    Action, Change, CheckResult, Context, HostError, LifecycleError, OperationReason, ResourceType,
+    Text, Verification, json,
 };
 
 thread_local! {
@@ -41,6 +42,8 @@ pub struct FakeHost {
     pub files: BTreeMap<String, String>,
     /// All calls of programs and servers so far.
     pub calls: Vec<FakeCall>,
+    /// The programs and requests with which an undo would take the last change back.
+    pub undo: Vec<FakeCall>,
     /// Makes `Secret::has_changed` true and `Secret::matches` false, until the next change is applied.
     pub has_new_secrets: bool,
     /// Owner and mode, by path.
@@ -63,12 +66,24 @@ impl FakeHost {
         Self { server: Some(Box::new(server)), ..Self::default() }
     }
 
-    /// Checks a declaration, applies it if needed, and verifies the result. Returns the action, or
-    /// `None` if nothing had to change.
+    /// Checks a declaration, applies it if needed, and verifies the result. Replaces the object if a
+    /// rule of the type says so. Returns the action, or `None` if nothing had to change.
     ///
     /// # Errors
     /// Returns the message of a failure, also if the object differs after the change.
     pub fn converge<T: Simple>(
+        &mut self,
+        declaration: &Declaration,
+    ) -> Result<Option<Action>, String> {
+        self.converge_type::<SimpleType<T>>(declaration)
+    }
+
+    /// The same for a type with the full lifecycle, or its state-based form. It must use the node
+    /// through the files, programs and requests of [`simple`](crate::simple).
+    ///
+    /// # Errors
+    /// Those of [`converge`](Self::converge).
+    pub fn converge_type<T: ResourceType>(
         &mut self,
         declaration: &Declaration,
     ) -> Result<Option<Action>, String> {
@@ -80,13 +95,12 @@ impl FakeHost {
     }
 }
 
-fn converge<T: Simple>(declaration: &Declaration) -> Result<Option<Action>, String> {
-    let desired =
-        super::compile::<SimpleType<T>>(declaration, super::any_digest).map_err(|error| {
-            error
-                .diagnostic()
-                .map_or_else(|| format!("{error:?}"), |diagnostic| diagnostic.message.clone())
-        })?;
+fn converge<T: ResourceType>(declaration: &Declaration) -> Result<Option<Action>, String> {
+    let desired = super::compile::<T>(declaration, super::any_digest).map_err(|error| {
+        error
+            .diagnostic()
+            .map_or_else(|| format!("{error:?}"), |diagnostic| diagnostic.message.clone())
+    })?;
     let context = Context {
         remaining_ms: 60_000,
         reason: OperationReason::Converge,
@@ -105,23 +119,37 @@ fn converge<T: Simple>(declaration: &Declaration) -> Result<Option<Action>, Stri
         }
         other => format!("{other:?}"),
     };
-    let needed = match SimpleType::<T>::check(&desired, &context).map_err(message)? {
+    let needed = match T::check(&desired, &context).map_err(message)? {
         CheckResult::InSync(_) => return Ok(None),
         CheckResult::Skipped(reason) | CheckResult::CannotPlan(reason) => return Err(reason),
         CheckResult::NeedsApply(needed) => needed,
     };
-    CURRENT.with_borrow_mut(|host| host.may_change = true);
-    SimpleType::<T>::apply(&desired, &needed.work, &context).map_err(message)?;
+    if needed.action == Action::Update && needed.changes.iter().any(replaces::<T>) {
+        converge::<T>(&declaration.clone().set("ensure", "absent"))?;
+        return converge::<T>(declaration).map(|_| Some(Action::Replace));
+    }
+
+    CURRENT.with_borrow_mut(|host| {
+        host.may_change = true;
+        host.undo.clear();
+    });
+    let (_, applied) = T::apply(&desired, &needed.work, &context).map_err(message)?;
     CURRENT.with_borrow_mut(|host| {
         host.may_change = false;
         host.has_new_secrets = false;
     });
-    match SimpleType::<T>::verify(&desired, &needed.work, &(), &context).map_err(message)? {
+    match T::verify(&desired, &needed.work, &applied, &context).map_err(message)? {
         Verification::Converged(_) => Ok(Some(needed.action)),
         Verification::NotConverged(changes) => {
             Err(format!("`{}` still differs after the change", changes[0].attribute))
         }
     }
+}
+
+fn replaces<T: ResourceType>(change: &Change) -> bool {
+    let [before, after] = [&change.before, &change.after]
+        .map(|value| value.as_deref().and_then(|text| json::parse(text).ok()).unwrap_or_default());
+    T::rules().replaces(&change.attribute, &before, &after)
 }
 
 fn with_host<R>(changes: bool, call: impl FnOnce(&mut FakeHost) -> HostResult<R>) -> HostResult<R> {
@@ -134,10 +162,22 @@ fn with_host<R>(changes: bool, call: impl FnOnce(&mut FakeHost) -> HostResult<R>
     })
 }
 
-fn answer(line: String, input: Option<&Text>, changes: bool) -> HostResult<(u16, Vec<u8>)> {
-    with_host(changes, |host| {
-        let call =
-            FakeCall { line, input: input.map(with_placeholders).unwrap_or_default(), changes };
+impl FakeCall {
+    fn of_program(command: &Command, changes: bool) -> Self {
+        let arguments = command.arguments.iter().map(with_placeholders);
+        let line = arguments.fold(command.program.clone(), |line, argument| line + " " + &argument);
+        let input = command.stdin.as_ref().map(with_placeholders).unwrap_or_default();
+        Self { line, input, changes }
+    }
+
+    fn of_request(request: &Request, changes: bool) -> Self {
+        let input = request.body.as_ref().map(with_placeholders).unwrap_or_default();
+        Self { line: format!("{} {}", request.method, request.url), input, changes }
+    }
+}
+
+fn answer(call: FakeCall) -> HostResult<(u16, Vec<u8>)> {
+    with_host(call.changes, |host| {
         let (code, output) =
             host.server.as_mut().ok_or(HostError::NotFound)?(&call, &mut host.files);
         host.calls.push(call);
@@ -154,8 +194,7 @@ fn with_placeholders(text: &Text) -> String {
 }
 
 pub(crate) mod processes {
-    use super::{Finished, HostResult, Status, answer, with_placeholders};
-    use crate::processes::Command;
+    use super::{Command, FakeCall, Finished, HostResult, Status, answer};
 
     pub(crate) fn query(command: &Command) -> HostResult<Finished> {
         start(command, false)
@@ -176,10 +215,7 @@ pub(crate) mod processes {
     }
 
     fn start(command: &Command, changes: bool) -> HostResult<Finished> {
-        let line = command.arguments.iter().fold(command.program.clone(), |line, argument| {
-            line + " " + &with_placeholders(argument)
-        });
-        let (code, stdout) = answer(line, command.stdin.as_ref(), changes)?;
+        let (code, stdout) = answer(FakeCall::of_program(command, changes))?;
         Ok(Finished {
             status: Status::Exited(code.try_into().unwrap_or(u8::MAX)),
             stdout,
@@ -193,8 +229,8 @@ pub(crate) mod processes {
 }
 
 pub(crate) mod http {
-    use super::{HostResult, answer};
-    use crate::http::{Request, Response};
+    use super::{FakeCall, HostResult, Request, answer};
+    use crate::http::Response;
 
     pub(crate) fn read(request: &Request) -> HostResult<Response> {
         send(request, false)
@@ -205,9 +241,24 @@ pub(crate) mod http {
     }
 
     fn send(request: &Request, changes: bool) -> HostResult<Response> {
-        let line = format!("{} {}", request.method, request.url);
-        let (status, body) = answer(line, request.body.as_ref(), changes)?;
+        let (status, body) = answer(FakeCall::of_request(request, changes))?;
         Ok(Response { status, headers: Vec::new(), body, withheld: false })
+    }
+}
+
+pub(crate) mod undo {
+    use super::{FakeCall, HostResult, with_host};
+    use crate::undo::Step;
+
+    pub(crate) fn offer(steps: &[Step]) -> HostResult<bool> {
+        let calls = steps.iter().map(|step| match step {
+            Step::Program(command) => FakeCall::of_program(command, true),
+            Step::Request(request) => FakeCall::of_request(request, true),
+        });
+        with_host(true, |host| {
+            host.undo.extend(calls);
+            Ok(true)
+        })
     }
 }
 

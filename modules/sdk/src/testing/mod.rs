@@ -3,7 +3,7 @@
 //! follow.
 //!
 //! Functions that check a rule panic with the reason, as assertions do. `FakeHost` runs the
-//! lifecycle of a simple type. For other types, run the component itself on a node.
+//! lifecycle of a type with files, programs and servers in memory.
 
 mod agreement;
 

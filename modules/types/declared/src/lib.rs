@@ -135,57 +135,12 @@ impl Declared {
 
     fn change(&self, action: Action, found: &Value) -> Result<()> {
         let variables = self.variables(found);
-        let has_undo = self.why_no_undo(action).is_none() && !outline().holds_data;
-        // A deletion needs only the first `get`, but its undo needs all attributes.
-        let earlier = if has_undo && action == Action::Delete {
-            self.find(usize::MAX)
-        } else {
-            Ok(found.clone())
-        };
         for step in outline().steps(verb(action)) {
             if step.applies(&variables)? {
                 step.run(self, &variables)?;
             }
         }
-        if has_undo
-            && let Err(Error::Failed(failure)) =
-                earlier.and_then(|earlier| self.offer_undo(action, &earlier))
-        {
-            runtime_sdk::log::warning(&format!(
-                "an undo cannot roll this change back: {}",
-                failure.message
-            ));
-        }
         Ok(())
-    }
-
-    /// Names the steps that lead from the present object to the `earlier` one.
-    fn offer_undo(&self, action: Action, earlier: &Value) -> Result<()> {
-        let present = if action == Action::Delete { Value::Null } else { self.find(usize::MAX)? };
-        let mut variables = self.variables(&present);
-        for attribute in outline()
-            .attributes
-            .iter()
-            .filter(|attribute| !attribute.identity && attribute.form.is_none())
-        {
-            if let Some(value) = earlier.get(&attribute.name) {
-                variables["self"][&attribute.name] = value.clone();
-            }
-        }
-        let mut steps = Vec::new();
-        for step in outline().steps(verb(inverse(action))) {
-            if step.applies(&variables)? {
-                steps.push(step.for_undo(self, &variables)?);
-            }
-        }
-        if runtime_sdk::undo::offer(&steps)? {
-            Ok(())
-        } else {
-            Err(Error::new(format!(
-                "the policy does not allow the type's `{}`",
-                verb(inverse(action))
-            )))
-        }
     }
 }
 
@@ -207,6 +162,12 @@ fn inverse(action: Action) -> Action {
 
 impl Simple for Declared {
     const NEEDS: &[Need] = &[];
+    const DERIVES_UNDO: bool = true;
+    const IS_DECLARED: bool = true;
+
+    fn holds_data() -> bool {
+        outline().holds_data
+    }
 
     fn needs() -> &'static [Need] {
         let forms = outline().attributes.iter().flat_map(DeclaredAttribute::needs);
@@ -240,7 +201,6 @@ impl Simple for Declared {
     fn amend(description: &mut Description) {
         description.type_name.clone_from(&outline().name);
         description.summary.clone_from(&outline().summary);
-        description.holds_data = outline().holds_data;
     }
 
     fn normalize(attribute: &str, mut value: Value) -> Value {

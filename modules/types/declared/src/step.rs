@@ -2,7 +2,6 @@
 
 use runtime_sdk::processes::Status;
 use runtime_sdk::simple::*;
-use runtime_sdk::undo::Step;
 use serde_json::json;
 
 use crate::Declared;
@@ -307,21 +306,6 @@ impl DeclaredStep {
             .iter()
             .try_for_each(|program| program.changing_call(declared, variables)?.run())?;
         self.request.iter().try_for_each(|request| request.request(declared, variables)?.change())
-    }
-
-    pub fn for_undo(&'static self, declared: &Declared, variables: &Value) -> Result<Step> {
-        Ok(match &self.program {
-            Some(program) => {
-                Step::Program(program.changing_call(declared, variables)?.into_command())
-            }
-            None => Step::Request(
-                self.request
-                    .as_ref()
-                    .expect("a step has a program or a request")
-                    .request(declared, variables)?
-                    .into_raw(),
-            ),
-        })
     }
 }
 

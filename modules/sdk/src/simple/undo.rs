@@ -1,0 +1,131 @@
+//! Derives the undo of a change: calls `set` or `delete` with the earlier values, and records their
+//! requests and programs instead of making them.
+
+use std::cell::RefCell;
+
+use super::definition::is_absent;
+use super::simple_type::{ErasedType, Object};
+use super::{Error, Need, Result};
+use crate::attribute::Place;
+use crate::parameters::Values;
+use crate::undo::Step;
+use crate::{Change, log};
+
+thread_local! {
+    /// The steps so far, while an undo is recorded.
+    static RECORDED: RefCell<Option<Vec<Step>>> = const { RefCell::new(None) };
+}
+
+/// Adds a step to the undo that is being recorded. Returns false if the caller must make the change.
+pub(super) fn record_step(step: impl FnOnce() -> Step) -> bool {
+    RECORDED.with_borrow_mut(|steps| steps.as_mut().map(|steps| steps.push(step())).is_some())
+}
+
+/// Fails if an answer would not show the recorded steps, since nobody has made them.
+pub(super) fn require_current_answer() -> Result<()> {
+    if RECORDED.with_borrow(|steps| steps.as_ref().is_some_and(|steps| !steps.is_empty())) {
+        return Err(Error::new("the way back needs an answer between two changes"));
+    }
+    Ok(())
+}
+
+/// Fails while an undo is recorded, for a change that no step can stand for.
+pub(super) fn require_real_change() -> Result<()> {
+    if RECORDED.with_borrow(Option::is_some) {
+        return Err(Error::new("the way back needs more than programs and requests"));
+    }
+    Ok(())
+}
+
+fn record(change: impl FnOnce() -> Result<()>) -> Result<Vec<Step>> {
+    RECORDED.set(Some(Vec::new()));
+    let result = change();
+    let steps = RECORDED.take().unwrap_or_default();
+    result.map(|()| steps)
+}
+
+impl ErasedType {
+    /// Returns false also for a type that writes a file. The host restores that by itself, but only
+    /// after the steps, which may need it.
+    pub(super) fn derives_undo(&self) -> bool {
+        let needs = self.needs();
+        self.table.offer_undo.is_some()
+            && !(self.table.holds_data)()
+            && needs.iter().any(Need::is_step)
+            && !needs.iter().any(Need::excludes_derived_undo)
+    }
+
+    /// Returns the reason why no undo can bring the `found` object back after these changes.
+    pub(super) fn why_no_undo(
+        &self,
+        desired: &Values,
+        found: &dyn Object,
+        changes: &[Change],
+    ) -> Option<String> {
+        for attribute in self.fields_in(Place::Own) {
+            let name = attribute.name();
+            let change = changes.iter().find(|change| change.attribute == name);
+            if attribute.is_sensitive() {
+                if !self.table.is_declared && (change.is_some() || is_absent(desired)) {
+                    return Some(format!("nothing records the earlier `{name}`"));
+                }
+            } else if change.is_some_and(|change| change.before.is_none()) {
+                return Some(format!("`{name}` has no value now, and cannot lose one again"));
+            }
+        }
+
+        if self.table.is_declared {
+            return None;
+        }
+        self.try_undo(desired, found).err().map(|error| error.message().to_owned())
+    }
+
+    /// Records the undo before the change, with the object as the change will leave it.
+    fn try_undo(&self, desired: &Values, found: &dyn Object) -> Result<Vec<Step>> {
+        if is_absent(desired) {
+            return self.undo_steps(desired, self.declaration(desired)?.get()?.as_deref(), None);
+        }
+
+        let mut changed = self.found_values(found, Place::Own)?;
+        changed.extend(desired.clone());
+        self.undo_steps(desired, Some(found), Some(&*self.with_outputs(&changed, found)?))
+    }
+
+    /// Returns the steps that lead from the `present` object to the `earlier` one.
+    pub(super) fn undo_steps(
+        &self,
+        desired: &Values,
+        earlier: Option<&dyn Object>,
+        present: Option<&dyn Object>,
+    ) -> Result<Vec<Step>> {
+        let Some(earlier) = earlier else {
+            let created = present.ok_or_else(|| Error::new("the object has vanished"))?;
+            let created = self.with_outputs(desired, created)?;
+            return record(|| created.delete());
+        };
+
+        let mut values = self.found_values(earlier, Place::Own)?;
+        let mut restored = desired.clone();
+        for attribute in self.fields_in(Place::Own).filter(|field| !field.is_sensitive()) {
+            let name = attribute.name();
+            match values.remove_entry(name) {
+                Some(entry) => restored.extend([entry]),
+                None => drop(restored.remove(name)),
+            }
+        }
+
+        let restored = self.declaration(&restored)?;
+        record(|| restored.set(present))
+    }
+
+    /// Gives the host the steps. The change itself has succeeded, so a failure is only a warning.
+    pub(super) fn offer_undo(&self, steps: Result<Vec<Step>>) {
+        let Some(offer) = self.table.offer_undo else { return };
+        let reason = match steps.and_then(|steps| Ok(offer(&steps)?)) {
+            Ok(true) => return,
+            Ok(false) => Error::new("the policy does not allow the way back"),
+            Err(error) => error,
+        };
+        log::warning(&format!("an undo cannot roll this change back: {}", reason.message()));
+    }
+}
