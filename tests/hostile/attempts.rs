@@ -270,6 +270,7 @@ fn permissions(granted: GrantScope) -> Permissions {
         secret_limit: None,
         provider: None,
         holds_data: false,
+        has_server: false,
     }
 }
 

@@ -173,6 +173,7 @@ fn check_form(
     slot: &str,
     form: &SecretForm,
 ) -> Result<(), DenialRule> {
+    allow_if(!context.permissions.withholds_credential(slot, form), || DenialRule::Credential)?;
     allow_if(context.permissions.allows_form(slot, form), || DenialRule::SecretForm {
         form: form.clone(),
     })

@@ -162,6 +162,8 @@ pub enum DenialRule {
         /// Name of the user or group.
         name: String,
     },
+    /// A credential of the block `configuration` is not in its header.
+    Credential,
     /// Policy does not allow the secret in this form.
     SecretForm {
         /// Form that the call needs.
@@ -403,6 +405,7 @@ impl fmt::Display for DenialRule {
             }
             DenialRule::RequestNotGranted { verb, .. } => write!(f, "policy does not grant the module `http.{verb}` for this request"),
             DenialRule::LocalAddress => f.write_str("the server has a loopback or link-local address, which both the call and the policy must spell out"),
+            DenialRule::Credential => f.write_str("a secret of the block `configuration` can only be in the header that the module requests for it"),
             DenialRule::SecretForm { form } => write!(f, "the `secret` rule of the policy does not list `{form}` in `as`"),
             DenialRule::PackageVersion => f.write_str("the resource's effects name a different version of the package"),
             DenialRule::AfterDenial => f.write_str("an earlier change of this resource was denied"),

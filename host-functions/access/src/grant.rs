@@ -294,7 +294,8 @@ impl CapabilityRequest {
             "facts" => read_all("facts", action, scope).map(|()| CapabilityRequest::Facts),
             "secrets" => {
                 read_all("secrets", "read", scope)?;
-                action.parse().map(CapabilityRequest::Secret).map_err(CapabilityRequestError::Form)
+                let form = SecretForm::of_module(action).map_err(CapabilityRequestError::Form)?;
+                Ok(CapabilityRequest::Secret(form))
             }
             _ => match HostInterface::parse(interface) {
                 Some(interface) => object(interface, action, scope),
@@ -337,7 +338,7 @@ fn object(
     }
 
     if interface == HostInterface::Http {
-        let pattern = scope.parse().map_err(CapabilityRequestError::Http)?;
+        let pattern = RequestPattern::of_module(scope).map_err(CapabilityRequestError::Http)?;
         return Ok(CapabilityRequest::Http(verb, pattern));
     }
 

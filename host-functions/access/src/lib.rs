@@ -48,8 +48,8 @@ pub use path_pattern::{PathPattern, PatternError};
 pub use paths::{KERNEL_DIRECTORIES, PathOperation, STAGING_PREFIX};
 pub use permissions::{
     AuthorizationContext, DERIVED_SLOT, FormsBySecret, ModuleLabel, Permissions, SecretLimit,
-    Sensitivity,
+    Sensitivity, is_configuration_slot,
 };
 pub use phase::{Operation, Phase};
 pub use request::{AccessRequest, AssetUse, Attributes, Permission};
-pub use secret_form::{AllowedForms, HashScheme, SECRET, SecretForm};
+pub use secret_form::{AllowedForms, HEADER_OF_SERVER, HashScheme, SECRET, SecretForm};

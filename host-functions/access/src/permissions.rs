@@ -36,6 +36,9 @@ pub struct Permissions {
     pub reads_secret_files: bool,
     /// True if an undo keeps what the resource has created.
     pub holds_data: bool,
+    /// True if the manifest names the resource's server. The secrets of its block `configuration` are
+    /// then credentials, which only that server gets.
+    pub has_server: bool,
     /// Limit for the resource's files. `None` if it has read no secret of the node.
     pub secret_limit: Option<SecretLimit>,
     /// Selected provider, which the resource type may call. `None` for types without providers,
@@ -159,7 +162,20 @@ impl Permissions {
             .secret_limit
             .iter()
             .flat_map(|limit| limit.forms_by_slot.get(slot).unwrap_or(&limit.forms));
-        self.is_derived(slot) || secrets.all(|forms| forms.allows(form, self.grant.builtin))
+        !self.withholds_credential(slot, form)
+            && (self.is_derived(slot)
+                || secrets.all(|forms| forms.allows(form, self.grant.builtin)))
+    }
+
+    /// Returns true if `slot` has a credential, and `form` is not a header that the module has
+    /// requested for it. The effects allow no request to another server than its own.
+    pub fn withholds_credential(&self, slot: &str, form: &SecretForm) -> bool {
+        if !self.has_server || !is_configuration_slot(slot) {
+            return false;
+        }
+        let SecretForm::Header { name, .. } = form else { return true };
+        let request = SecretForm::header(crate::ANY.to_owned(), name);
+        !self.requested.contains(&CapabilityRequest::Secret(request))
     }
 
     /// Returns true if the host has made `slot` for the guest: a hash, or a joined text.
@@ -180,6 +196,12 @@ impl Permissions {
             AssetName::Plain(_) => None,
         })
     }
+}
+
+/// Returns true for a slot in the block `configuration`.
+pub fn is_configuration_slot(slot: &str) -> bool {
+    let path = slot.split_once('/').and_then(|(_, path)| path.strip_prefix("configuration"));
+    path.is_some_and(|rest| !rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_'))
 }
 
 /// Component as named in messages and policy rules.

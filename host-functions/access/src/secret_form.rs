@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use crate::objects::ANY;
 use crate::objects::http::parse_origin;
 use crate::text::{escape, truncate};
 
@@ -77,6 +78,9 @@ pub enum SecretForm {
     },
 }
 
+/// Start of the form in which a module requests a header for the server of its manifest.
+pub const HEADER_OF_SERVER: &str = "header *";
+
 /// The header of a form that names none.
 const DEFAULT_HEADER: &str = "authorization";
 
@@ -84,6 +88,16 @@ impl SecretForm {
     /// Returns the form of a secret in the header `name` of a request to `origin`.
     pub fn header(origin: String, name: &str) -> Self {
         Self::Header { origin, name: name.to_ascii_lowercase() }
+    }
+
+    /// Parses the request of a module. The origin of a header may be `*`, for the server that the
+    /// manifest names.
+    pub fn of_module(text: &str) -> Result<Self, SecretFormError> {
+        let Some(rest) = text.strip_prefix(HEADER_OF_SERVER) else { return text.parse() };
+        match format!("header http://server:80{rest}").parse()? {
+            Self::Header { name, .. } => Ok(Self::Header { origin: ANY.to_owned(), name }),
+            other => Ok(other),
+        }
     }
 
     /// Parses `ORIGIN` or `ORIGIN NAME`.

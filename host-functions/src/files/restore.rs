@@ -128,6 +128,7 @@ impl HostContext {
             secret_limit: None,
             provider: None,
             holds_data: false,
+            has_server: false,
         };
         let mut context = Self::new(Arc::clone(node), permissions, Arc::new(NoAssets), deadline);
         context.is_of_host = true;

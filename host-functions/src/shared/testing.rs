@@ -101,6 +101,7 @@ pub(crate) fn all_permissions(resource: &str) -> Permissions {
         secret_limit: None,
         provider: None,
         holds_data: false,
+        has_server: false,
     }
 }
 

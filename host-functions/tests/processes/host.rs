@@ -73,6 +73,7 @@ fn attempt(phase: Phase, limit: impl FnOnce(&mut Grant)) -> HostContext {
         reads_secret_files: false,
         secret_limit: None,
         holds_data: false,
+        has_server: false,
     };
     let node = Node::open_with(Path::new("/"), &[], runner()).unwrap();
     node.audit().keep_records_in_memory();

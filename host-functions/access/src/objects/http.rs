@@ -97,6 +97,22 @@ pub struct RequestPattern {
 }
 
 impl RequestPattern {
+    /// Parses the request of a module. It may have only a path after the method, for the server that
+    /// the manifest names.
+    pub fn of_module(text: &str) -> Result<Self, HttpTargetError> {
+        if !lacks_server(text) {
+            return text.parse();
+        }
+        let pattern: Self = text.replacen(" /", " http://server/", 1).parse()?;
+        Ok(Self { text: text.to_owned(), origin: NamePattern::everything(), ..pattern })
+    }
+
+    /// Returns the pattern of its requests to `origin`. `None` if it has no such requests, or no path.
+    pub fn at(&self, origin: &str) -> Option<String> {
+        let path = self.path.as_ref().filter(|_| self.origin.matches(origin))?;
+        Some(format!("{} {}", self.method.as_deref().unwrap_or(ANY), url(origin, path.as_str())))
+    }
+
     /// Returns true if the request matches.
     pub fn matches(&self, target: &HttpTarget) -> bool {
         self.method.as_ref().is_none_or(|method| *method == target.method)
@@ -121,6 +137,17 @@ impl RequestPattern {
     pub fn is_safe(&self) -> bool {
         matches!(self.method.as_deref(), Some("GET" | "HEAD"))
     }
+}
+
+/// Returns true for a pattern of requests that has only a path after its method.
+pub fn lacks_server(pattern: &str) -> bool {
+    pattern.split_once(' ').is_some_and(|(_, url)| url.starts_with('/'))
+}
+
+/// Returns the origin of a server that a manifest names, in its normal form.
+pub fn parse_server(url: &str) -> Option<String> {
+    let origin = parse_origin(url.strip_suffix('/').unwrap_or(url))?;
+    (!origin.contains('*') && !origin.starts_with(UNIX_ORIGIN)).then_some(origin)
 }
 
 fn has_path(target: &HttpTarget, pattern: &PathPattern) -> bool {

@@ -189,6 +189,7 @@ pub(super) mod tests {
             secret_limit: None,
             provider: None,
             holds_data: false,
+            has_server: false,
         }
     }
 

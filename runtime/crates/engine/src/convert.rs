@@ -358,6 +358,15 @@ fn rights(more: &[(String, String)]) -> Result<Vec<String>, String> {
     serde_json::from_str(json).map_err(|_| "`rights` must be a list of names".to_owned())
 }
 
+fn take_server(more: &mut Vec<(String, String)>) -> Result<Option<Box<str>>, String> {
+    let servers: Vec<_> = more.extract_if(.., |(key, _)| key == "!server").collect();
+    match &servers[..] {
+        [] => Ok(None),
+        [(_, name)] => serde_json::from_str(name).map_err(|_| "`!server` must be a name".into()),
+        _ => Err("a type can have only one server".into()),
+    }
+}
+
 fn facilities(from: wit::Facilities) -> std::collections::BTreeSet<Facility> {
     let all = [
         (wit::Facilities::DEVICE, Facility::Device),
@@ -536,7 +545,8 @@ pub(super) fn definition_error(
     }
 }
 
-pub(super) fn description(from: wit::Description) -> Result<Description, String> {
+pub(super) fn description(mut from: wit::Description) -> Result<Description, String> {
+    let server = take_server(&mut from.more)?;
     from.check_keys()?;
     check_count("attributes", from.attributes.len())?;
     check_count("blocks", from.blocks.len())?;
@@ -565,6 +575,7 @@ pub(super) fn description(from: wit::Description) -> Result<Description, String>
         has_providers: from.has_providers,
         holds_data: from.holds_data,
         rights: rights(&from.more)?.into(),
+        server,
     })
 }
 

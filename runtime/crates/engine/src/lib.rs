@@ -39,6 +39,7 @@ mod provider;
 mod purity;
 mod registration;
 mod resource_type;
+mod server;
 mod start;
 mod watch;
 mod worker;

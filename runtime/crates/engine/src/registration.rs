@@ -22,6 +22,7 @@ pub(super) fn check(description: &Description) -> Result<(), String> {
     check_attributes(&description.attributes)?;
     description.blocks.iter().try_for_each(check_block)?;
     check_ensure(description)?;
+    crate::server::check_description(description)?;
     check_selectors(description)
 }
 

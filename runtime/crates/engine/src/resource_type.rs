@@ -16,11 +16,12 @@ use super::contract::{
 };
 use super::definition::{OneInstance, Peers, Session, is_identity};
 use super::error::{DefinitionError, GuestCallError};
+use super::server::Server;
 use super::worker::protocol::Export;
 use super::worker::protocol::exports::{
     content, definition, exports, orders, records, removal, test_view,
 };
-use super::{convert, registration};
+use super::{convert, registration, server};
 
 pub type Module = Component<ResourceTypeWorld>;
 
@@ -179,9 +180,14 @@ impl TypeSession {
         let readable = move |block: Option<&str>, name: &str| {
             is_identity(module.description().attributes_of(block), name)
         };
-        self.state().show_declaration(parameters, Some(Rc::new(readable)));
+        self.state().show_declaration(Rc::clone(&parameters), Some(Rc::new(readable)));
         let footprint = self.ask(definition::IDENTITY, (convert::resource_id(id),))?;
-        self.checked(convert::footprint(self.component.type_name(), footprint))
+        let footprint = self.checked(convert::footprint(self.component.type_name(), footprint))?;
+
+        if let Some(server) = Server::declared(self.component.description(), &*parameters) {
+            self.checked(server.check_effects(&footprint.effects))?;
+        }
+        Ok(footprint)
     }
 
     /// Compiles a declaration to its desired state.
@@ -191,9 +197,23 @@ impl TypeSession {
         parameters: Rc<dyn Parameters>,
     ) -> Result<CompiledDeclaration, DefinitionError> {
         self.begin("compile");
-        self.state().show_declaration(parameters, None);
+        self.state().show_declaration(Rc::clone(&parameters), None);
         let compiled = self.ask(definition::COMPILE, (convert::resource_id(id),))?;
-        self.checked(convert::compiled(compiled))
+        let compiled = self.checked(convert::compiled(compiled))?;
+
+        if let Some(server) = Server::declared(self.component.description(), &*parameters) {
+            self.checked(server.check_state(&compiled.desired))?;
+            self.checked(server::check_assets(&compiled.assets))?;
+        }
+        Ok(compiled)
+    }
+
+    /// Returns the state that the module has derived from `earlier`, if it has the same server.
+    fn with_same_server(&self, earlier: &Json, derived: Json) -> Result<Json, DefinitionError> {
+        if let Some(server) = Server::of_state(self.component.description(), earlier) {
+            self.checked(server.check_state(&derived))?;
+        }
+        Ok(derived)
     }
 
     /// Puts the name of an asset into the desired state.
@@ -204,19 +224,24 @@ impl TypeSession {
         asset: &AssetRef,
     ) -> Result<Json, DefinitionError> {
         self.begin("assign-asset");
-        let desired = self.argument(desired)?;
+        let draft = self.argument(desired)?;
         self.require("content", content::ASSIGN_ASSET)?;
-        let json =
-            self.ask(content::ASSIGN_ASSET, (desired, slot.to_owned(), asset.to_string()))?;
-        self.checked(convert::parse_json(&json))
+        let json = self.ask(content::ASSIGN_ASSET, (draft, slot.to_owned(), asset.to_string()))?;
+        self.with_same_server(desired, self.checked(convert::parse_json(&json))?)
     }
 
     /// Checks a desired state and returns its semantics.
     pub fn validate(&mut self, desired: &Json) -> Result<ValidatedState, DefinitionError> {
         self.begin("validate");
-        let desired = self.argument(desired)?;
-        let semantics = self.ask(definition::VALIDATE, (desired,))?;
-        self.checked(convert::validated(self.component.type_name(), semantics))
+        let state = self.argument(desired)?;
+        let semantics = self.ask(definition::VALIDATE, (state,))?;
+        let validated = self.checked(convert::validated(self.component.type_name(), semantics))?;
+
+        if let Some(server) = Server::of_state(self.component.description(), desired) {
+            self.checked(server.check_effects(&validated.footprint.effects))?;
+            self.checked(server.check_effects(&validated.semantics.uses))?;
+        }
+        Ok(validated)
     }
 
     /// Returns the orders that the type derives between a resource and its peers.
@@ -246,6 +271,19 @@ impl TypeSession {
         parameters: Rc<dyn Parameters>,
     ) -> Result<Json, DefinitionError> {
         self.begin("resolve-export");
+        let value = self.exported_value(id, attribute, parameters)?;
+        if self.component.description().server.is_some() {
+            self.checked(server::check_export(&value))?;
+        }
+        Ok(value)
+    }
+
+    fn exported_value(
+        &mut self,
+        id: &ResourceId,
+        attribute: &str,
+        parameters: Rc<dyn Parameters>,
+    ) -> Result<Json, DefinitionError> {
         if !self.has(exports::RESOLVE_EXPORT) {
             let compiled = self.compile(id, parameters)?;
             return Ok(compiled.desired.get(attribute).cloned().unwrap_or_default());
@@ -284,10 +322,11 @@ impl TypeSession {
         recorded: &RecordedState,
     ) -> Result<RecordedState, DefinitionError> {
         self.begin("migrate");
-        let recorded = self.checked(convert::wit_recorded_state(recorded))?;
+        let old = self.checked(convert::wit_recorded_state(recorded))?;
         self.require("records", records::MIGRATE)?;
-        let migrated = self.ask(records::MIGRATE, (from_version, recorded))?;
-        self.checked(convert::recorded_state(migrated))
+        let migrated = self.ask(records::MIGRATE, (from_version, old))?;
+        let RecordedState { inputs, outputs } = self.checked(convert::recorded_state(migrated))?;
+        Ok(RecordedState { inputs: self.with_same_server(&recorded.inputs, inputs)?, outputs })
     }
 
     /// Returns the desired state that deletes the object of `recorded`.
@@ -297,10 +336,10 @@ impl TypeSession {
         lost_secrets: &[String],
     ) -> Result<Json, DefinitionError> {
         self.begin("absent-state");
-        let recorded = self.argument(recorded)?;
+        let state = self.argument(recorded)?;
         self.require("removal", removal::ABSENT_STATE)?;
-        let absent = self.ask(removal::ABSENT_STATE, (recorded, lost_secrets.to_vec()))?;
-        self.checked(convert::parse_json(&absent))
+        let absent = self.ask(removal::ABSENT_STATE, (state, lost_secrets.to_vec()))?;
+        self.with_same_server(recorded, self.checked(convert::parse_json(&absent))?)
     }
 
     /// Returns true if two values of an attribute are equivalent.

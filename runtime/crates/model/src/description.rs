@@ -46,6 +46,9 @@ pub struct Description {
     /// Attributes that give access, such as `superuser`.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
     pub rights: Box<[String]>,
+    /// Attribute of the block `configuration` with the only server that a resource may reach.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server: Option<Box<str>>,
 }
 
 /// Value of `ensure` for an object that does not exist.

@@ -57,6 +57,7 @@ impl ProviderDescription {
             has_providers: false,
             holds_data: false,
             rights: Box::default(),
+            server: None,
         }
     }
 

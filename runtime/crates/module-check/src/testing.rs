@@ -38,5 +38,6 @@ pub(crate) fn description(attributes: Vec<Attribute>) -> Description {
         has_providers: false,
         holds_data: false,
         rights: Box::default(),
+        server: None,
     }
 }

@@ -50,7 +50,7 @@ use host_access::{
 pub use load::MAX_POLICY_BYTES;
 pub use parse::parse;
 pub use reach::{Reach, can_change_server_in_plan};
-pub use requested::{refuse_ungranted, requested_rule, requested_secret_rule};
+pub use requested::{at_servers, refuse_ungranted, requested_rule, requested_secret_rule};
 pub use rule::rule_that_would_allow;
 use runtime_model::builtins::Builtins;
 use runtime_model::digest::{BundleDigest, ComponentDigest};

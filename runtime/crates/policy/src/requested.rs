@@ -1,6 +1,10 @@
 //! Writes the policy rules that grant what a module requests in its description.
 
-use host_access::{CONNECT, Grant, HostInterface};
+use std::collections::BTreeSet;
+
+use host_access::objects::http::lacks_server;
+use host_access::objects::{ANY, RequestPattern};
+use host_access::{CONNECT, Grant, HEADER_OF_SERVER, HostInterface};
 use runtime_language::literal::quoted;
 use runtime_model::description::{Capability, ProgramRequest};
 use runtime_model::digest::ComponentDigest;
@@ -8,6 +12,28 @@ use runtime_model::ids::TypeName;
 
 use super::decide::{Refusal, changes_code};
 use super::rule::{Block, aligned_block, quoted_list};
+
+/// Stands in a rule for the server that a manifest will name.
+const SOME_SERVER: &str = "https://SERVER";
+
+/// Returns `capabilities` with these `origins` in the place of each request for several servers.
+pub fn at_servers(capabilities: &[Capability], origins: &BTreeSet<String>) -> Vec<Capability> {
+    let mut narrowed = Vec::new();
+    for request in capabilities {
+        let pattern = RequestPattern::of_module(&request.scope).ok().filter(|pattern| {
+            request.interface == "http" && pattern.origin().as_str().contains('*')
+        });
+        let scopes: Vec<_> =
+            origins.iter().filter_map(|origin| pattern.as_ref()?.at(origin)).collect();
+        if scopes.is_empty() || origins.contains(ANY) {
+            narrowed.push(request.clone());
+        } else {
+            narrowed
+                .extend(scopes.into_iter().map(|scope| Capability { scope, ..request.clone() }));
+        }
+    }
+    narrowed
+}
 
 /// Returns the rule that grants all `capabilities` to a module that is not built in.
 pub fn requested_rule(
@@ -66,14 +92,16 @@ fn may_be_granted(request: &Capability, grant: &Grant) -> bool {
 
     match (HostInterface::parse(&request.interface), &request.program) {
         (Some(interface), _) if objects.everything.contains(&interface) => true,
-        (Some(HostInterface::Http), _) => request.scope.parse().is_ok_and(|wanted| {
-            objects
-                .requests
-                .get(verb)
-                .into_iter()
-                .flatten()
-                .any(|granted| granted.may_overlap(&wanted))
-        }),
+        (Some(HostInterface::Http), _) => {
+            RequestPattern::of_module(&request.scope).is_ok_and(|wanted| {
+                objects
+                    .requests
+                    .get(verb)
+                    .into_iter()
+                    .flatten()
+                    .any(|granted| granted.may_overlap(&wanted))
+            })
+        }
         (Some(HostInterface::Processes), Some(program)) => {
             let mut granted = objects.commands.get(verb).into_iter().flatten();
             let user = program.users.iter().find(|user| !user.contains('*') && *user != "root");
@@ -95,7 +123,10 @@ fn may_list_user(users: &[host_access::NamePattern], user: &str) -> bool {
 /// Returns the model of a `secret` rule with the forms that a module requests, if there are any.
 pub fn requested_secret_rule(name: &TypeName, capabilities: &[Capability]) -> Option<String> {
     let forms = capabilities.iter().filter(|capability| capability.interface == "secrets");
-    let forms = quoted_list(forms.map(|capability| capability.action.as_str()));
+    let some_header = format!("header {SOME_SERVER}");
+    let forms: Vec<_> =
+        forms.map(|form| form.action.replace(HEADER_OF_SERVER, &some_header)).collect();
+    let forms = quoted_list(forms.iter());
     (!forms.is_empty()).then(|| {
         format!("secret \"NAME\" {{\n  owners  = [\"MANIFEST\"]\n  modules = [\"{name}\"]\n  as      = [{forms}]\n}}\n")
     })
@@ -156,7 +187,15 @@ fn block(group: &[&Capability]) -> Option<String> {
     let interface = group[0].interface.as_str();
     let action = group[0].action.as_str();
     let scopes: Vec<&str> = group.iter().map(|capability| capability.scope.as_str()).collect();
-    let names = format!("[{}]", quoted_list(scopes.iter()));
+    let with_server = |scope: &&str| {
+        if interface == "http" && lacks_server(scope) {
+            scope.replacen(" /", &format!(" {SOME_SERVER}/"), 1)
+        } else {
+            (*scope).to_owned()
+        }
+    };
+    let names: Vec<String> = scopes.iter().map(with_server).collect();
+    let names = format!("[{}]", quoted_list(names.iter()));
     let one_line = format!("  {interface} {{ {action} = {names} }}\n");
     let with_verb = |lists: &[&'static str]| {
         let lists = lists.iter().map(|list| (*list, names.clone()));

@@ -73,8 +73,12 @@ pub fn suggest(
                 || reads_secrets(capability)
         };
 
+        let origins = required.iter().filter_map(|access| match access {
+            RequiredAccess::Object { domain: Domain::Http, name, .. } => Some(name.to_string()),
+            _ => None,
+        });
         let detailed = super::requested::blocks(
-            &capabilities
+            &super::at_servers(capabilities, &origins.collect())
                 .iter()
                 .filter(is_detailed)
                 .map(|request| with_written_trees(request, required))

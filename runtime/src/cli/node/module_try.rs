@@ -9,7 +9,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use host_access::PATH;
+use host_access::{Domain, PATH};
 use host_base::rehearsal::REQUEST_USED;
 use runtime_bundle::Bundle;
 use runtime_command::environment::Environment;
@@ -21,6 +21,7 @@ use runtime_controller::manifest_tests::{TryFile, TryStep, read_try_file};
 use runtime_controller::{CompileRequest, ControllerError, TargetFacts};
 use runtime_model::catalog::{Catalog, Resource};
 use runtime_model::description::Description;
+use runtime_model::digest::ComponentDigest;
 use runtime_node::NodeError;
 use runtime_rehearsal::laws::{
     self, Law, LawError, Laws, RunResult, STATE_DIRECTORY, Sequence, Testbed,
@@ -35,7 +36,6 @@ use serde_json::Value as Json;
 use crate::cli::args::{ModuleTryArgs, RunArgs};
 use crate::cli::commands::module::trial::{TrialInput, TrialReport, Verdict};
 use crate::cli::context;
-use crate::cli::render::description::policy_rule;
 
 const POLICY_PATH: &str = "/run/machine/policy.hcl";
 
@@ -65,7 +65,7 @@ struct Trial<'a> {
     file: &'a TryFile,
     input: &'a TrialInput,
     description: Description,
-    rule: String,
+    digest: ComponentDigest,
     request: CopyRequest,
     /// Has all but the text of the manifest.
     compilation: CompileRequest,
@@ -119,13 +119,12 @@ pub(in crate::cli) fn run(
         facts: TargetFacts::Given(copy.facts()?),
         ..context::run_inputs_request(&run, environment)?
     };
-    let rule = policy_rule(&digest, &description);
     let (compiled, used_requests, leaks) = Default::default();
     Trial {
         file: &file,
         input,
         description,
-        rule,
+        digest,
         request,
         compilation,
         output,
@@ -186,7 +185,7 @@ impl Testbed for Trial<'_> {
         } else {
             "{\n"
         };
-        copy.write(POLICY_PATH, &self.rule.replacen("{\n", local_servers, 1))?;
+        copy.write(POLICY_PATH, &self.rule().replacen("{\n", local_servers, 1))?;
         let hint = Some("`setup` prepares each machine, so mend it in `try.hcl`".to_owned());
         let failure = copy.first_failure(&self.file.setup)?;
         failure.map_or(Ok(()), |message| {
@@ -236,13 +235,24 @@ impl Testbed for Trial<'_> {
 }
 
 impl Trial<'_> {
+    /// Returns the rule that grants the module's requests, at the servers of the steps.
+    fn rule(&self) -> String {
+        let resources = self.compiled.values().flat_map(|compiled| &compiled.catalog.resources);
+        let effects = resources.flat_map(|resource| &resource.effects);
+        let servers = effects.filter(|effect| effect.domain == Domain::Http.as_str());
+        let origins = servers.map(|effect| effect.key.to_string()).collect();
+
+        let requests = runtime_policy::at_servers(&self.description.capabilities, &origins);
+        runtime_policy::requested_rule(&self.description.type_name, self.digest, &requests)
+    }
+
     fn report(mut self) -> Result<TrialReport, CommandError> {
-        let mut report = TrialReport::with_rule(self.rule.clone());
         let broken = match self.try_laws() {
             Ok(()) => None,
             Err(LawError::Broken { law, message }) => Some((law, message)),
             Err(LawError::Testbed(error)) => return Err(error),
         };
+        let mut report = TrialReport::with_rule(self.rule());
         let lacks = |attribute| Verdict::NotTried(format!("`try.hcl` has no `{attribute}`"));
         for (law, name) in Law::ALL {
             report.add(

@@ -243,6 +243,7 @@ mod tests {
             has_providers: false,
             holds_data: false,
             rights: Box::default(),
+            server: None,
         }
     }
 

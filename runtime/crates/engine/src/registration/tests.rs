@@ -41,6 +41,7 @@ fn description(attributes: Vec<Attribute>) -> Description {
         has_providers: false,
         holds_data: false,
         rights: Box::default(),
+        server: None,
     }
 }
 

@@ -59,6 +59,7 @@ pub(crate) fn for_effects(
         reads_secret_files: admitted.grant.builtin
             && semantics.capabilities.iter().any(|name| name == READ_SECRET_FILES),
         holds_data: admitted.module.description().holds_data,
+        has_server: admitted.module.description().server.is_some(),
         secret_limit: None,
         provider: None,
     }
@@ -103,6 +104,7 @@ pub(super) fn of_provider(
         secret_limit: None,
         provider: None,
         holds_data: false,
+        has_server: false,
     }
 }
 
@@ -128,6 +130,7 @@ pub(crate) fn of_discovery(
         secret_limit: None,
         provider: None,
         holds_data: false,
+        has_server: false,
     };
 
     (

@@ -293,9 +293,7 @@ impl ResolvedResource {
 
 /// Returns true for a slot in the block `configuration`.
 pub fn is_configuration_slot(slot: &SecretSlot) -> bool {
-    let path =
-        slot.as_str().split_once('/').and_then(|(_, path)| path.strip_prefix(CONFIGURATION_BLOCK));
-    path.is_some_and(|rest| !rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_'))
+    host_access::is_configuration_slot(slot.as_str())
 }
 
 /// Gives each deletion the current credentials of its type. Requires a large stack.
