@@ -95,6 +95,7 @@ fn sample() -> Catalog {
         has_rollout: false,
         is_nameless: false,
         role_arguments: Default::default(),
+        configurations: Default::default(),
         skipped_roles: Vec::new(),
         systems: Default::default(),
         language_version: LANGUAGE_VERSION,

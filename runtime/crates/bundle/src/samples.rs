@@ -92,6 +92,7 @@ pub(super) fn catalog_of(component: &[u8], assets: &[BundleAsset]) -> Catalog {
         has_rollout: false,
         is_nameless: false,
         role_arguments: Default::default(),
+        configurations: Default::default(),
         skipped_roles: Vec::new(),
         systems: Default::default(),
         language_version: LANGUAGE_VERSION,

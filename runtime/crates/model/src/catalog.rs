@@ -42,6 +42,10 @@ pub struct Catalog {
     pub audience: Vec<String>,
     /// Always [`CATALOG_VERSION`].
     pub catalog_version: u32,
+    /// Values of the block `configuration` of each type without resources, if it has a sensitive one.
+    /// With them, a node deletes the last objects of that type.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub configurations: BTreeMap<TypeName, Json>,
     /// Dependencies between resources, sorted. Each pair occurs at most once for each reason.
     #[serde(deserialize_with = "exact")]
     pub edges: Vec<Edge>,
@@ -85,6 +89,12 @@ pub struct Catalog {
     /// Facts that were read under `--target`, by dotted path. A node with a different value
     /// refuses the bundle.
     pub target_facts: BTreeMap<String, Json>,
+}
+
+/// Returns the address to which the slots of an entry in [`Catalog::configurations`] belong.
+pub fn configuration_id(type_name: &TypeName) -> ResourceId {
+    let name = crate::description::CONFIGURATION_BLOCK.parse().expect("a valid name");
+    ResourceId { type_name: type_name.clone(), name }
 }
 
 impl Catalog {

@@ -310,6 +310,11 @@ impl ResourceId {
             Some((group, key)) => format!("{group}#{}", slot_text(&key)),
         }
     }
+
+    /// Returns the slot for an attribute of its block `configuration`. `None` if the name is too long.
+    pub fn configuration_slot(&self, attribute: &str) -> Option<SecretSlot> {
+        format!("{}/configuration/0/{attribute}", self.slot_path()).parse().ok()
+    }
 }
 
 impl fmt::Display for ResourceId {

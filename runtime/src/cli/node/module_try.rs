@@ -187,7 +187,15 @@ impl Testbed for Trial<'_> {
         };
         copy.write(POLICY_PATH, &self.rule().replacen("{\n", local_servers, 1))?;
         let hint = Some("`setup` prepares each machine, so mend it in `try.hcl`".to_owned());
-        let failure = copy.first_failure(&self.file.setup)?;
+        let with_secret = |command: &String| {
+            if command.contains("SECRET") {
+                format!("export SECRET={}\n{command}", self.secret)
+            } else {
+                command.clone()
+            }
+        };
+        let setup: Vec<String> = self.file.setup.iter().map(with_secret).collect();
+        let failure = copy.first_failure(&setup)?;
         failure.map_or(Ok(()), |message| {
             Err(CommandError::InCopy { exit: Exit::Failed, message, hint })
         })
@@ -199,8 +207,9 @@ impl Testbed for Trial<'_> {
 
     fn compile(&mut self, manifest: &str) -> Result<Rc<Catalog>, CommandError> {
         if !self.compiled.contains_key(manifest) {
+            let text = format!("{manifest}{}", self.file.configuration);
             let request = CompileRequest {
-                unsaved: Arc::new([(self.input.path.clone(), manifest.to_owned())].into()),
+                unsaved: Arc::new([(self.input.path.clone(), text)].into()),
                 ..self.compilation.clone()
             };
             let (bundle, _) =
@@ -409,7 +418,8 @@ impl Trial<'_> {
     }
 
     fn has_secret(&self) -> bool {
-        self.compiled.keys().any(|manifest| manifest.contains("var.secret"))
+        let mut texts = self.compiled.keys().chain([&self.file.configuration]);
+        texts.any(|text| text.contains("var.secret"))
     }
 
     fn search_secret(&mut self) -> Result<(), CommandError> {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use runtime_model::asset::AssetRef;
-use runtime_model::catalog::{Catalog, CatalogState, ProviderOptions, Resource};
+use runtime_model::catalog::{Catalog, CatalogState, ProviderOptions, Resource, configuration_id};
 use runtime_model::ids::{SecretName, SecretSlot};
 use runtime_model::secret::{self, SecretReads};
 
@@ -48,6 +48,18 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
         }
         slots.extend(named.slots);
         names.extend(named.names);
+    }
+    for (type_name, values) in &catalog.configurations {
+        let mut own = BTreeSet::new();
+        let is_own = |slot: &SecretSlot| {
+            slot.resource() == Some(configuration_id(type_name))
+                && catalog.secrets.binary_search(slot).is_ok()
+        };
+        if secret::add_slots(values, &mut own).is_err() || !own.iter().all(is_own) {
+            let what = format!("the configuration of `{type_name}`");
+            return Err(CatalogError::rule(what, "it refers to a secret that it does not have"));
+        }
+        slots.extend(own);
     }
     if let Some(extra) = catalog.secrets.iter().find(|slot| !slots.contains(slot)) {
         return Err(CatalogError::rule(format!("secret `{extra}`"), "no resource refers to it"));

@@ -12,6 +12,7 @@ mod assets;
 mod attributes;
 mod cached;
 mod compilation;
+mod configurations;
 mod console;
 mod declared;
 mod deferred;
@@ -147,6 +148,8 @@ struct OrderedDrafts {
     edges: Vec<catalog::Edge>,
     /// Indices of the drafts.
     order: Vec<usize>,
+    /// Those of the types without resources.
+    configurations: BTreeMap<TypeName, Json>,
 }
 
 /// Shared state of one compilation. The evaluation collects the messages.
@@ -192,6 +195,7 @@ impl Compiler {
     fn compile_ordered_drafts(self: &Arc<Self>) -> Option<OrderedDrafts> {
         let scope = exports::ExportScope(Arc::clone(self));
         self.evaluation.check_locals(&scope);
+        let configurations = self.configurations_without_resources();
         let declarations = &self.manifest().resources;
         let mut compiled: Vec<Option<CompiledResource>> =
             declarations.iter().map(|_| None).collect();
@@ -215,19 +219,20 @@ impl Compiler {
         let (edges, cycle_hints) = self.edges(&compiled, declared);
         self.check_refresh_only_resources(&compiled, &edges);
         let order = self.order(&compiled, &edges, &cycle_hints)?;
-        Some(OrderedDrafts { drafts: compiled, edges, order })
+        Some(OrderedDrafts { drafts: compiled, edges, order, configurations })
     }
 
     /// Compiles the catalog. Returns `None` after errors, which are reported.
     fn run(self: &Arc<Self>) -> Option<CompiledManifest> {
-        let OrderedDrafts { drafts, edges, order } = self.compile_ordered_drafts()?;
+        let OrderedDrafts { drafts, edges, order, configurations } =
+            self.compile_ordered_drafts()?;
         let (compiled, assets) = self.finish_drafts(drafts, &edges)?;
         let mut compiled: Vec<Option<CompiledResource>> = compiled.into_iter().map(Some).collect();
         let resources = order
             .into_iter()
             .map(|index| compiled[index].take().expect("each index occurs once").resource)
             .collect();
-        let catalog = self.catalog(resources, edges, &assets);
+        let catalog = Catalog { configurations, ..self.catalog(resources, edges, &assets) };
         Some(CompiledManifest {
             catalog,
             assets,
@@ -285,6 +290,7 @@ impl Compiler {
         Catalog {
             role_arguments: role_arguments::by_resource(&roles, &resources, assets),
             catalog_version: CATALOG_VERSION,
+            configurations: BTreeMap::new(),
             has_rollout: !manifest.rollouts.is_empty(),
             is_nameless: manifest.is_nameless,
             language_version: LANGUAGE_VERSION,

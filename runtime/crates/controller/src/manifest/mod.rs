@@ -92,6 +92,8 @@ pub struct Manifest {
     pub groups: Vec<Declaration>,
     /// `role` blocks. An [`Evaluation`] adds the resources of each role to `resources`.
     pub roles: Vec<Declaration>,
+    /// `configuration` blocks, by their type. The resources of that type have them as a child block.
+    pub configurations: Vec<(TypeName, ManifestBlock)>,
     /// `module` blocks.
     pub modules: Vec<ModuleBlock>,
     /// `rollout` blocks, after those of the inventory.

@@ -14,7 +14,7 @@ use runtime_language::diagnostic::{Diagnostic, Diagnostics};
 use runtime_language::names::{DeclaredNames, RESERVED, output, parameter};
 use runtime_language::source::{SourceText, SourceTexts};
 use runtime_language::{Lowering, parse, suggest};
-use runtime_model::catalog::Removed;
+use runtime_model::catalog::{Removed, configuration_id};
 use runtime_model::description::CONFIGURATION_BLOCK;
 use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::{NameError, OwnerName, ResourceId, ResourceName, TypeName};
@@ -642,9 +642,11 @@ impl<'s> ManifestReader<'s> {
             resources.extend(declarations);
             self.errors.extend(errors);
         }
+        let mut configurations = Vec::new();
         for (type_name, block) in &blocks.configurations {
             let block = self.enter_source(*block);
-            self.add_configuration(type_name, block, &mut resources, &names);
+            let block = self.add_configuration(type_name, block, &mut resources, &names);
+            configurations.extend(block.map(|block| (type_name.clone(), block)));
         }
         let rollouts = blocks.rollouts.iter().filter_map(|block| {
             let block = self.enter_source(*block);
@@ -671,6 +673,7 @@ impl<'s> ManifestReader<'s> {
             locals,
             resources,
             roles,
+            configurations,
             modules: blocks.modules.clone(),
             rollouts,
             bodies: BTreeMap::new(),
@@ -689,27 +692,26 @@ impl<'s> ManifestReader<'s> {
     }
 
     /// Adds a `configuration` block to the resources of its type that have none of their own.
+    /// Returns it, if it is valid without any resource.
     fn add_configuration(
         &mut self,
         type_name: &TypeName,
         block: &Block,
         resources: &mut [Declaration],
         names: &DeclaredNames,
-    ) {
-        let of_type = resources.iter_mut().filter(|resource| resource.id.type_name == *type_name);
-        let mut of_type = of_type
-            .filter(|resource| {
-                resource.blocks.iter().all(|block| block.name != CONFIGURATION_BLOCK)
-            })
-            .peekable();
-        if of_type.peek().is_none() {
+    ) -> Option<ManifestBlock> {
+        let mut of_type: Vec<_> =
+            resources.iter_mut().filter(|it| it.id.type_name == *type_name).collect();
+        let has_resources = !of_type.is_empty();
+        of_type.retain(|it| it.blocks.iter().all(|block| block.name != CONFIGURATION_BLOCK));
+        if has_resources && of_type.is_empty() {
             let span = self.header(block);
             let error =
                 self.error(&span, format!("the configuration of `{type_name}` has no effect"));
-            error.label = "no resource uses it".to_owned();
-            error.hint =
-                Some("remove it: a node deletes undeclared objects with the configuration that it has recorded".to_owned());
+            error.label = "each resource has its own".to_owned();
+            error.hint = Some("remove it".to_owned());
         }
+
         for resource in of_type {
             let configuration = ManifestBlock {
                 labels: Vec::new(),
@@ -717,6 +719,15 @@ impl<'s> ManifestReader<'s> {
             };
             Arc::make_mut(&mut resource.blocks).push(configuration);
         }
+
+        let known_errors = self.errors.len();
+        let alone = self.child_block(block, &configuration_id(type_name), names);
+        if has_resources && self.errors.len() > known_errors {
+            // It reads `each`, or the resources have reported the same errors.
+            self.errors.truncate(known_errors);
+            return None;
+        }
+        Some(alone)
     }
 
     pub(super) fn list_of_texts(&mut self, found: &BlockContent<'_>, name: &str) -> Vec<String> {

@@ -24,7 +24,7 @@ const FILE: AllowedNames = AllowedNames {
         "check",
         "secret_paths",
     ],
-    blocks: &["step"],
+    blocks: &["step", "configuration"],
     later: &[],
 };
 
@@ -52,6 +52,8 @@ pub struct TryFile {
     pub refusals: Vec<String>,
     /// Files and directories that may hold the secret, although no resource claims them.
     pub secret_paths: Vec<String>,
+    /// Text of the `configuration` block, which each manifest gets.
+    pub configuration: String,
     pub steps: Vec<TryStep>,
 }
 
@@ -154,6 +156,9 @@ pub fn read_try_file(file: &str, text: &str) -> Result<TryFile, Diagnostics> {
             }
             Structure::Block(block) if block.has_ident("step") => {
                 found.steps.extend(reader.try_step(block, source.text()))
+            }
+            Structure::Block(block) if block.has_ident("configuration") => {
+                found.configuration += &Body::from_iter([block.clone()]).to_string();
             }
             other => reader.unknown_part(other, &FILE),
         }

@@ -570,6 +570,10 @@ impl Planner<'_> {
             );
         }
 
+        let description = module.module.description();
+        let configured =
+            self.secrets.with_kept_credentials(id, recorded, description, self.admitted);
+        let recorded = configured.as_ref().unwrap_or(recorded);
         let mut resource = removal(id, recorded, modules, &[])?;
         let lost_secrets =
             self.secrets.restore(&resource, recorded, self.admitted, &self.context.policy);

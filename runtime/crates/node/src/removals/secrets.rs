@@ -3,8 +3,12 @@
 use std::path::Path;
 
 use host_access::SECRET;
+use runtime_engine::canonical_json;
+use runtime_engine::declaration::deletion::with_credentials;
 use runtime_model::catalog::Resource;
-use runtime_model::ids::SecretSlot;
+use runtime_model::description::{CONFIGURATION_BLOCK, Description};
+use runtime_model::ids::{ResourceId, SecretSlot};
+use runtime_model::secret::{placeholder, slot_of};
 use runtime_policy::Policy;
 use runtime_state::FingerprintKey;
 use runtime_state::journal::{ResourceRecord, SecretOrigin};
@@ -22,6 +26,40 @@ pub(crate) struct SecretSources<'r> {
 }
 
 impl SecretSources<'_> {
+    /// Returns the record with the credentials of the `configuration` block that the manifest has kept,
+    /// and gives the run their values. `None` unless that block is for the same server.
+    pub(super) fn with_kept_credentials(
+        &self,
+        id: &ResourceId,
+        recorded: &ResourceRecord,
+        description: &Description,
+        admitted: &AdmittedBundle,
+    ) -> Option<ResourceRecord> {
+        let mut current = admitted.catalog.configurations.get(&id.type_name)?.clone();
+        let inputs = recorded.inputs.json();
+        for attribute in description.attributes_of(Some(CONFIGURATION_BLOCK)) {
+            let name = &attribute.name;
+            if description.is_location_attribute(name)
+                && current[name] != inputs[CONFIGURATION_BLOCK][name]
+            {
+                return None;
+            }
+        }
+
+        // A resource can use only its own slots.
+        let mut recorded = recorded.clone();
+        for (name, value) in current.as_object_mut()? {
+            let Some(slot) = slot_of(value).ok()? else { continue };
+            let own = id.configuration_slot(name)?;
+            self.of_run.restore(id, &own, self.of_run.slot(&slot)?, None);
+            recorded.removal.secret_origins.remove(&own);
+            *value = placeholder(&own);
+        }
+
+        recorded.inputs = canonical_json(&with_credentials(inputs, &current, description)).ok()?;
+        Some(recorded)
+    }
+
     /// Gives the run the values of the secrets that `deletion` has, and returns the slots that stay empty.
     pub(super) fn restore(
         &self,

@@ -1,0 +1,101 @@
+//! The `configuration` block of a type whose last resource has left the manifest. The node needs its
+//! credentials to delete the object.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use host_access::objects::http::parse_server;
+use runtime_language::diagnostic::Diagnostic;
+use runtime_model::catalog::configuration_id;
+use runtime_model::description::{Attribute, CONFIGURATION_BLOCK, Description, find_attribute};
+use runtime_model::ids::{SecretSlot, TypeName};
+use runtime_model::secret::{SecretValue, Secrets, placeholder};
+use serde_json::{Map, Value as Json};
+
+use super::Compiler;
+use super::exports::ExportScope;
+use crate::manifest::ManifestBlock;
+
+impl Compiler {
+    /// Returns the values of each block that has a sensitive one, and no resource of its type.
+    pub(super) fn configurations_without_resources(self: &Arc<Self>) -> BTreeMap<TypeName, Json> {
+        let manifest = self.manifest();
+        let mut configurations = BTreeMap::new();
+        for (type_name, block) in &manifest.configurations {
+            if manifest.resources.iter().any(|resource| resource.id.type_name == *type_name) {
+                continue;
+            }
+
+            let description = self.described.get(type_name);
+            match description.filter(|description| description.block(CONFIGURATION_BLOCK).is_some())
+            {
+                Some(description) => {
+                    let values = self.credentials(description, block);
+                    configurations.extend(values.map(|values| (type_name.clone(), values)));
+                }
+                None => {
+                    let summary = format!("the configuration of `{type_name}` has no effect");
+                    let error =
+                        Diagnostic::error(&block.span, summary).label("no resource uses it");
+                    let hint = "remove it, or keep the type's `module` block until its objects are deleted";
+                    self.evaluation.add(error.hint(hint.to_owned()));
+                }
+            }
+        }
+
+        for role in manifest.bodies.values() {
+            for (type_name, block) in &role.configurations {
+                if role.resources.iter().all(|resource| resource.id.type_name != *type_name) {
+                    let summary = format!("the configuration of `{type_name}` has no effect");
+                    let error =
+                        Diagnostic::error(&block.span, summary).label("no resource uses it");
+                    let hint =
+                        "to delete the last objects of that type, move it to the manifest itself";
+                    self.evaluation.add(error.hint(hint.to_owned()));
+                }
+            }
+        }
+        configurations
+    }
+
+    /// Returns the values of a block, and adds its sensitive ones to the secrets. `None` if it has no
+    /// such value, or one that only the node knows. The node then uses what it has recorded.
+    fn credentials(
+        self: &Arc<Self>,
+        description: &Description,
+        block: &ManifestBlock,
+    ) -> Option<Json> {
+        let attributes = description.attributes_of(Some(CONFIGURATION_BLOCK));
+        let default =
+            |attribute: &Attribute| Some((attribute.name.clone(), attribute.default.clone()?));
+        let mut values: Map<String, Json> = attributes.iter().filter_map(default).collect();
+
+        let mut secrets = Secrets::new();
+        for (spelling, written) in &block.attributes {
+            let Some(attribute) = find_attribute(attributes, spelling) else {
+                let summary =
+                    format!("the block `{CONFIGURATION_BLOCK}` has no attribute `{spelling}`");
+                self.evaluation.add(Diagnostic::error(&written.name_span, summary));
+                continue;
+            };
+
+            let value =
+                self.evaluation.value(&written.value, &ExportScope(Arc::clone(self))).ok()?;
+            let mut json = value.json()?;
+            if !json.is_null() && (attribute.sensitive || value.marks().is_sensitive()) {
+                let id = configuration_id(&description.type_name);
+                let slot: SecretSlot = id.configuration_slot(&attribute.name)?;
+                secrets.insert(slot.clone(), SecretValue::of(&json));
+                json = placeholder(&slot);
+            } else if description.server.as_deref() == Some(&attribute.name) {
+                json = parse_server(json.as_str()?)?.into();
+            }
+            values.insert(attribute.name.clone(), json);
+        }
+
+        values.retain(|_, value| !value.is_null());
+        let has_credentials = !secrets.is_empty();
+        self.secrets().extend(secrets);
+        has_credentials.then(|| values.into())
+    }
+}
