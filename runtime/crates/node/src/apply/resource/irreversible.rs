@@ -39,7 +39,10 @@ impl ResourceTurn<'_> {
                 (request.action == "run" && request.program.is_some()) || request.action == "change"
             })
         {
-            return Some(format!("nothing records what `{}` changes", request.scope));
+            return Some(match request.program {
+                Some(_) => format!("nothing records what `{}` changes", request.scope),
+                None => "nothing records what its requests change".to_owned(),
+            });
         }
 
         None

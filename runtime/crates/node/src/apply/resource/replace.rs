@@ -344,6 +344,10 @@ impl ResourceTurn<'_> {
         };
 
         if self.run.mode == RunMode::Noop {
+            self.report.irreversible = match self.irreversibility_reason(Action::Replace) {
+                None => self.why_deletion_has_no_undo(&removal).await,
+                reason => reason,
+            };
             self.report_planned_refresh(false);
             return Ok(Ending::Planned.into());
         }
@@ -363,6 +367,16 @@ impl ResourceTurn<'_> {
 
         self.replaced = Some(std::mem::take(&mut self.report.changes));
         Ok(AfterCheck::CheckAgain)
+    }
+
+    /// Asks the type why an undo could not bring the old object back.
+    async fn why_deletion_has_no_undo(&self, removal: &ResolvedResource) -> Option<String> {
+        let deletion = ResourceTurn::new(self.run, removal, self.started);
+        let mut attempt = deletion.attempt().await.ok()?;
+        match attempt.check(&removal.desired, &deletion.check_context()).await.ok()? {
+            CheckResult::NeedsApply(needed) => needed.irreversible,
+            _ => None,
+        }
     }
 
     /// Reports the deletion and the creation of a replacement as one change.
