@@ -21,6 +21,9 @@ pub struct DeclaredState {
     pub module: RecordedModule,
     /// The desired state, as canonical JSON.
     pub desired: String,
+    /// Stable id of the object, if it exists and its type has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stable_id: Option<String>,
     /// Forms in which the module may use the credentials.
     pub secret_limit: Option<SecretLimit>,
     /// By slot. The recorded steps of the undo have these values anyway.
@@ -72,7 +75,7 @@ impl HostContext {
 
     /// Records that the object has reached the `desired` state.
     /// Does nothing unless a third-party module has named the steps of an undo.
-    pub fn record_declared_state(&self, desired: &str) {
+    pub fn record_declared_state(&self, desired: &str, stable_id: Option<&str>) {
         let (Some(slots_of_undo), false) = (&self.slots_of_undo, self.permissions().grant.builtin)
         else {
             return;
@@ -83,6 +86,7 @@ impl HostContext {
         let state = DeclaredState {
             module: self.recorded_module(),
             desired: desired.to_owned(),
+            stable_id: stable_id.map(str::to_owned),
             secret_limit: self.permissions().secret_limit.clone(),
             credentials,
         };

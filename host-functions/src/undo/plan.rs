@@ -294,6 +294,11 @@ impl Undo {
         }
     }
 
+    /// Returns the state in which the run has left an object that only its module can read.
+    pub fn declared_state(&self, resource: &str) -> Option<&super::DeclaredState> {
+        self.log.declared.get(resource)
+    }
+
     /// Keeps each object that only its module can read, unless `has_drifted` answers `Some(false)` for its resource.
     pub fn keep_drifted_objects(
         &mut self,

@@ -204,6 +204,23 @@ impl StateView {
 }
 
 impl Store {
+    /// Replaces the outputs in the record of a resource.
+    ///
+    /// # Errors
+    /// If the database cannot be written.
+    pub fn set_outputs(
+        &mut self,
+        owner: &OwnerName,
+        resource: &ResourceId,
+        outputs: &serde_json::Value,
+    ) -> Result<(), StoreError> {
+        let batch = self.batch()?;
+        let sql = "UPDATE recorded SET outputs = ?3 WHERE owner = ?1 AND resource = ?2";
+        let values = params![owner.as_str(), resource.to_string(), outputs.to_string()];
+        batch.connection().execute(sql, values).map_err(batch.failed("record outputs"))?;
+        batch.commit()
+    }
+
     /// Deletes the records and the claims of resources whose objects are deleted.
     ///
     /// # Errors

@@ -1,54 +1,101 @@
-//! Keeps an undo from replacing a change by hand to an object that only its module can read.
+//! Asks a module about an object that only it can read: before an undo for changes by hand, and after
+//! it for the id of an object that the undo has created again.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
 use host_functions::HostContext;
 use host_functions::undo::DeclaredState;
-use runtime_engine::{Attempt, CheckResult, LifecycleContext, on_large_stack};
+use runtime_engine::{Attempt, CheckResult, InSyncReading, LifecycleContext, on_large_stack};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::ids::ResourceId;
+use runtime_state::journal::ResourceRecord;
+use serde_json::Value as Json;
 
+use crate::admission::AdmittedModule;
+use crate::context::RunContext;
 use crate::removals::stored_modules;
 use crate::resolve::permissions;
-use crate::session::Session;
 
-/// Returns `None` if the module cannot tell, for example because it needs a secret that the log does not have.
-pub(super) fn has_drifted(
-    session: &Session<'_>,
-    id: &ResourceId,
-    declared: &DeclaredState,
-) -> Option<bool> {
-    let Session { request, context, .. } = session;
-    let admitted = stored_modules::read(
-        &id.type_name,
-        declared.module.digest.parse().ok()?,
-        context,
-        &request.state_dir,
-    )?;
-    let desired = CanonicalJson::from_canonical(declared.desired.as_str());
-    let validated = on_large_stack(|| admitted.module.validate(&desired.json())).ok()?;
+/// An object that a run has changed, with the module that has changed it.
+pub(super) struct ChangedObject<'c> {
+    context: &'c RunContext,
+    id: ResourceId,
+    declared: &'c DeclaredState,
+    admitted: AdmittedModule,
+}
 
-    let limits = permissions::limits_for(&admitted, &validated.semantics, None);
-    let mut permissions =
-        permissions::for_effects(&admitted, id, &validated.footprint.effects, &validated.semantics);
-    permissions.secret_limit.clone_from(&declared.secret_limit);
-    let mut host = HostContext::new(
-        Arc::clone(&context.node),
-        permissions,
-        Arc::new(declared.clone()),
-        Instant::now() + limits.deadline,
-    );
-    host.has_new_secrets = false;
+impl<'c> ChangedObject<'c> {
+    /// Returns `None` if the node no longer has the module, or may not run it.
+    pub(super) fn load(
+        context: &'c RunContext,
+        state_dir: &Path,
+        resource: &str,
+        declared: &'c DeclaredState,
+    ) -> Option<Self> {
+        let id: ResourceId = resource.parse().ok()?;
+        let digest = declared.module.digest.parse().ok()?;
+        let admitted = stored_modules::read(&id.type_name, digest, context, state_dir)?;
+        Some(Self { context, id, declared, admitted })
+    }
 
-    let only_changes_by_hand = LifecycleContext { precedes_removal: true, ..Default::default() };
-    context.runtime.block_on(async {
-        let mut attempt = Attempt::start(&admitted.module, host, limits).await.ok()?;
-        match attempt.check(&desired, &only_changes_by_hand).await.ok()? {
-            _ if attempt.host().missing_answer.is_some() => None,
-            CheckResult::InSync(_) => Some(false),
+    pub(super) fn id(&self) -> &ResourceId {
+        &self.id
+    }
+
+    /// Returns true if the object differs from what the run has left, or another one has its name.
+    /// `None` if the module cannot tell, for example because it needs a secret that the log does not have.
+    pub(super) fn has_drifted(&self) -> Option<bool> {
+        let desired = CanonicalJson::from_canonical(self.declared.desired.as_str());
+        match self.check(&desired)? {
+            CheckResult::InSync(InSyncReading { outputs, .. }) => {
+                let expected = self.declared.stable_id.as_deref();
+                Some(expected.is_some() && self.stable_id_in(outputs.as_ref()) != expected)
+            }
             CheckResult::NeedsApply(_) => Some(true),
             CheckResult::Skipped(_) | CheckResult::CannotPlan(_) => None,
         }
-    })
+    }
+
+    /// Returns the outputs of the object, if the undo has created it again as `restored` describes it.
+    pub(super) fn new_outputs(&self, restored: &ResourceRecord) -> Option<Json> {
+        let earlier_id = self.stable_id_in(restored.outputs.as_ref())?;
+        if self.declared.stable_id.as_deref() == Some(earlier_id) {
+            return None;
+        }
+        match self.check(&restored.inputs)? {
+            CheckResult::InSync(reading) => reading.outputs,
+            _ => None,
+        }
+    }
+
+    fn stable_id_in<'o>(&self, outputs: Option<&'o Json>) -> Option<&'o str> {
+        outputs?[self.admitted.module.description().selectors.stable_id.as_ref()?].as_str()
+    }
+
+    fn check(&self, desired: &CanonicalJson) -> Option<CheckResult> {
+        let Self { context, id, declared, admitted } = self;
+        let validated = on_large_stack(|| admitted.module.validate(&desired.json())).ok()?;
+        let effects = &validated.footprint.effects;
+
+        let limits = permissions::limits_for(admitted, &validated.semantics, None);
+        let mut permissions = permissions::for_effects(admitted, id, effects, &validated.semantics);
+        permissions.secret_limit.clone_from(&declared.secret_limit);
+        let mut host = HostContext::new(
+            Arc::clone(&context.node),
+            permissions,
+            Arc::new((*declared).clone()),
+            Instant::now() + limits.deadline,
+        );
+        host.has_new_secrets = false;
+
+        let only_changes_by_hand =
+            LifecycleContext { precedes_removal: true, ..Default::default() };
+        context.runtime.block_on(async {
+            let mut attempt = Attempt::start(&admitted.module, host, limits).await.ok()?;
+            let result = attempt.check(desired, &only_changes_by_hand).await.ok()?;
+            attempt.host().missing_answer.is_none().then_some(result)
+        })
+    }
 }

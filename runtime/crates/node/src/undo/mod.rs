@@ -194,7 +194,9 @@ impl Work for Undoing<'_> {
             && self.selection.cause != UndoCause::LockOut
         {
             undo.keep_drifted_objects(|resource, declared| {
-                drift::has_drifted(session, &resource.parse().ok()?, declared)
+                let state_dir = &session.request.state_dir;
+                drift::ChangedObject::load(&session.context, state_dir, resource, declared)?
+                    .has_drifted()
             });
         }
 
@@ -350,8 +352,23 @@ impl Work for Undoing<'_> {
         store
             .record_inverse(&logged_run)
             .and_then(|()| store.apply_inverse(target, &left))
-            .and_then(|()| UndoLogs::end_undo(&log_directory, is_complete && !keeps_access))
             .map_err(unfinished)?;
+
+        // An object that the undo has created again has a new id. The next run must not take it for a stranger's.
+        for resource in restored.iter().filter(|resource| !left.contains(**resource)) {
+            let state_dir = &session.request.state_dir;
+            if let Some(declared) =
+                undo.declared_state(resource).filter(|_| selection.cause != UndoCause::LockOut)
+                && let Some(object) =
+                    drift::ChangedObject::load(&session.context, state_dir, resource, declared)
+                && let Some(record) =
+                    store.view().recorded(owner, object.id()).map_err(unfinished)?
+                && let Some(outputs) = object.new_outputs(&record)
+            {
+                store.set_outputs(owner, object.id(), &outputs).map_err(unfinished)?;
+            }
+        }
+        UndoLogs::end_undo(&log_directory, is_complete && !keeps_access).map_err(unfinished)?;
 
         let mut report = report_of(&undo.steps);
         if has_failure && selection.cause == UndoCause::Operator {

@@ -53,8 +53,9 @@ impl ResourceTurn<'_> {
 
         self.record_for_undo(attempt);
         let result = self.apply_and_verify(attempt, &context).await;
-        if result.is_ok() {
-            attempt.host().record_declared_state(self.resolved.desired.text());
+        if let Ok(Converged { outcome, .. }) = &result {
+            let id = outcome.outputs.as_ref().and_then(|outputs| self.stable_id_in(outputs));
+            attempt.host().record_declared_state(self.resolved.desired.text(), id);
         }
         self.created.paths.extend(attempt.host().end_change());
 

@@ -149,7 +149,7 @@ impl ResourceTurn<'_> {
             || StateComparison(self.resolved.module()).has_same_name(&recorded, &desired)
     }
 
-    fn stable_id_in<'o>(&self, outputs: &'o Json) -> Option<&'o str> {
+    pub(super) fn stable_id_in<'o>(&self, outputs: &'o Json) -> Option<&'o str> {
         outputs[self.selectors().stable_id.as_ref()?].as_str()
     }
 
