@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use runtime_sdk::bindings::exports::runtime::module::definition::Description;
 use runtime_sdk::simple::*;
 use runtime_sdk::values::secret_slot;
-use runtime_sdk::{Action, Attribute, Attributes, DefinitionResult, Parameters};
+use runtime_sdk::{Action, Attribute, Attributes, DefinitionResult, Parameters, Type};
 use serde_json::json;
 
 use self::outline::{DeclaredAttribute, DeclaredStep, evaluate, outline};
@@ -51,6 +51,9 @@ impl Attributes for Declared {
             "has another type",
         )?;
         require(!text.contains(SECRET_MARK), name, "has the reserved character U+E000")?;
+        if *attribute.descriptor().kind() == Type::Origin {
+            return Ok(Origin::from_value(name, value)?.as_str().into());
+        }
         match attribute.form {
             Some(_) => require(
                 value.is_null() || secret_slot(&value).is_some(),

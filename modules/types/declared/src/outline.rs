@@ -20,6 +20,9 @@ wit_bindgen::generate!({
     ",
 });
 
+/// Name and kind of the attribute with the server.
+pub const SERVER: &str = "server";
+
 #[derive(Deserialize)]
 pub struct Outline {
     pub name: String,
@@ -29,7 +32,7 @@ pub struct Outline {
     pub steps: Vec<DeclaredStep>,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 pub struct DeclaredAttribute {
     pub name: String,
     doc: String,
@@ -88,8 +91,9 @@ pub struct WrittenDirectory {
 pub struct RequestStep {
     pub pattern: String,
     pub method: String,
-    pub origin: String,
-    /// Start of the URL, before the path.
+    /// `None` if the manifest names the server.
+    pub origin: Option<String>,
+    /// Start of the URL, before the path. Empty without `origin`.
     pub base: String,
     pub path: u32,
     pub headers: Vec<NamedText>,
@@ -102,8 +106,14 @@ pub struct RequestStep {
 
 pub fn outline() -> &'static Outline {
     static OUTLINE: OnceLock<Outline> = OnceLock::new();
-    OUTLINE
-        .get_or_init(|| serde_json::from_str(&source::outline()).expect("the host has written it"))
+    OUTLINE.get_or_init(|| {
+        let mut outline: Outline =
+            serde_json::from_str(&source::outline()).expect("the host has written it");
+        if outline.has_server() {
+            outline.attributes.push(DeclaredAttribute::server());
+        }
+        outline
+    })
 }
 
 /// Returns the value of an expression. `variables` is an object with the names that it reads.
@@ -113,6 +123,11 @@ pub fn evaluate(expression: u32, variables: &Value) -> Result<Value> {
 }
 
 impl Outline {
+    /// Returns true if the manifest names the server of the requests.
+    pub fn has_server(&self) -> bool {
+        self.steps.iter().filter_map(|step| step.request.as_ref()).any(|it| it.origin.is_none())
+    }
+
     pub fn attribute(&self, name: &str) -> Option<&DeclaredAttribute> {
         self.attributes.iter().find(|attribute| attribute.name == name)
     }
@@ -125,6 +140,7 @@ impl Outline {
 fn type_of(kind: &Value) -> Type {
     match (kind.as_str(), kind.get("list"), kind.get("map")) {
         (Some("string"), ..) => Type::String,
+        (Some(SERVER), ..) => Type::Origin,
         (Some("number"), ..) => Type::Number,
         (Some("boolean"), ..) => Type::Boolean,
         (_, Some(item), _) => Type::List(Box::new(type_of(item))),
@@ -134,6 +150,17 @@ fn type_of(kind: &Value) -> Type {
 }
 
 impl DeclaredAttribute {
+    fn server() -> Self {
+        Self {
+            name: SERVER.to_owned(),
+            doc: "URL of the server, without a path.".to_owned(),
+            kind: SERVER.into(),
+            identity: true,
+            is_required: true,
+            ..Self::default()
+        }
+    }
+
     pub fn descriptor(&self) -> Attribute {
         let attribute = Attribute::new(&self.name, type_of(&self.kind)).doc(&self.doc);
         let attribute = if self.is_required && !self.is_only_for_presence() {
@@ -142,6 +169,9 @@ impl DeclaredAttribute {
             attribute.nullable()
         };
         match (self.default.iter().cloned().fold(attribute, Attribute::default_value), &self.form) {
+            (attribute, Some(form)) if form == "header" && outline().has_server() => {
+                attribute.sensitive().configuration()
+            }
             (attribute, Some(_)) => attribute.sensitive(),
             (attribute, None) if self.identity => attribute.identity().exported(),
             (attribute, None) => attribute,
@@ -163,7 +193,10 @@ impl DeclaredAttribute {
         let steps = outline().steps.iter().filter(|step| step.secrets.contains(&self.name));
         let requests = steps.filter_map(|step| step.request.as_ref());
         let headers = requests.flat_map(|request| {
-            request.secret_headers.iter().map(|name| Need::header(&request.origin, name))
+            request.secret_headers.iter().map(|name| match &request.origin {
+                Some(origin) => Need::header(origin, name),
+                None => Need::token(name),
+            })
         });
         let needs: Vec<Need> = match (self.form.as_deref(), self.scheme()) {
             (None, _) => Vec::new(),

@@ -5,7 +5,9 @@ use runtime_sdk::simple::*;
 use serde_json::json;
 
 use crate::Declared;
-use crate::outline::{DeclaredStep, ProgramStep, RequestStep, WrittenDirectory, evaluate, outline};
+use crate::outline::{
+    DeclaredStep, ProgramStep, RequestStep, SERVER, WrittenDirectory, evaluate, outline,
+};
 
 /// Stands before and after the name of a sensitive attribute, in the values of expressions.
 pub const SECRET_MARK: char = '\u{E000}';
@@ -200,7 +202,11 @@ impl RequestStep {
         // `urlencode` writes a space as `+`, which it means only in a query.
         let target = plain_text(value(self.path)?)?;
         let (path, query) = target.split_at(target.find('?').unwrap_or(target.len()));
-        let url = format!("{}{}{query}", self.base, path.replace('+', "%20"));
+        let base = match self.origin {
+            Some(_) => &self.base,
+            None => declared.0[SERVER].as_str().unwrap_or_default(),
+        };
+        let url = format!("{base}{}{query}", path.replace('+', "%20"));
         let mut request = Request::new(&self.method, url);
         for (name, _, header) in &self.headers {
             request = request.header(name, text(declared, value(*header)?, TextPosition::Header)?);

@@ -67,6 +67,19 @@ fn path_pattern(path: &Expression) -> String {
     }
 }
 
+/// Returns the pattern of a path with all its constant parts. A value may have several parts.
+///
+/// A type with a constant origin keeps the wider pattern, which its signature may cover.
+fn narrow_path_pattern(path: &Expression) -> String {
+    let pattern = pattern(path);
+    let path = pattern.split('?').next().unwrap_or_default();
+    let parts = path.split('/').filter(|part| !part.is_empty());
+    let mut parts: Vec<_> =
+        parts.map(|part| if part.contains('*') { "**" } else { part }).collect();
+    parts.dedup_by(|part, before| *part == "**" && *before == "**");
+    format!("/{}", parts.join("/"))
+}
+
 impl TypeReader<'_> {
     pub(super) fn steps(&mut self, parent: &Block) -> Option<Vec<Json>> {
         let header = self.blocks.header(parent);
@@ -107,7 +120,12 @@ impl TypeReader<'_> {
         };
         self.blocks.labels::<0>(client);
         let client_content = self.content(client, shared, &[]);
-        self.require(client, &client_content, if is_http { &["origin"] } else { &[] });
+        if is_http
+            && !client_content.attributes.contains_key("origin")
+            && self.attributes.iter().any(|name| name == "server")
+        {
+            self.blocks.error(&header, "the name `server` is taken, since `http` has no `origin`");
+        }
         let first_get = parent.body.get_blocks("get").next();
         let step = |block: &Block| {
             let is_get = block.has_ident("get");
@@ -305,8 +323,12 @@ impl TypeReader<'_> {
             host_access::objects::http::parse_origin(value.as_str()?)
                 .filter(|origin| !origin.contains('*'))
         };
-        let expected = "`http://HOST:PORT`, `https://HOST` or `unix:/SOCKET`, without a path";
-        let (origin, _) = self.blocks.constant_as(http, "origin", expected, origin)?;
+        let expected = "`http://HOST:PORT`, `https://HOST` or `unix:/SOCKET`, without a path; omit it to let the manifest name the server";
+        let origin = if http.attributes.contains_key("origin") {
+            Some(self.blocks.constant_as(http, "origin", expected, origin)?.0)
+        } else {
+            None
+        };
         let method = self
             .single_text(step, "method")
             .unwrap_or_else(|| if is_get { "GET" } else { "POST" }.to_owned());
@@ -314,7 +336,10 @@ impl TypeReader<'_> {
         if !pattern(&path).starts_with('/') {
             self.blocks.error(&path.span, "`path` must start with `/`");
         }
-        let base = host_access::objects::http::url(&origin, "");
+        let (base, paths) = match &origin {
+            Some(origin) => (host_access::objects::http::url(origin, ""), path_pattern(&path)),
+            None => (String::new(), narrow_path_pattern(&path)),
+        };
         let login = if step.attributes.contains_key("password") { step } else { http };
         let headers = self.named_texts("headers", [(http, &[]), (step, bound)]);
         let secret_headers =
@@ -324,7 +349,7 @@ impl TypeReader<'_> {
             .chain(login.attributes.get("password").map(|_| "authorization"))
             .collect();
         Some(json!({
-            "pattern": format!("{method} {base}{}", path_pattern(&path)),
+            "pattern": format!("{method} {base}{paths}"),
             "method": method,
             "origin": origin,
             "base": base,
