@@ -86,7 +86,7 @@ fn table_lists_each_shell_and_unconfined_program() {
     // `declared` requests what the text of a type names, under the rule for that text.
     for name in include_str!("../../modules/builtin.list")
         .lines()
-        .filter(|line| !line.starts_with('#') && *line != "declared")
+        .filter(|line| !line.starts_with('#') && !["declared", "small_world"].contains(line))
     {
         let records = node.run(&["module", "inspect", name, "--json"]).success().stdout;
         requested.extend(

@@ -113,9 +113,9 @@ fn ensure_builtins_layer() -> PathBuf {
         let node_cache = create_directory(layer.join("var/cache/runtime"));
         let engine = builtin_engine(directory());
         for builtin in builtins::ALL.0 {
-            // The interpreter of declared types is compiled, but does not load without a text.
+            // The interpreter and the adapter are compiled, but do not load without a module.
             let loaded = engine.load_builtin(builtin);
-            assert!(loaded.is_ok() || Some(builtin) == builtins::ALL.interpreter(), "{loaded:?}");
+            assert!(loaded.is_ok() || builtins::ALL.named(builtin.name).is_none(), "{loaded:?}");
             link_into(&node_cache, &files_of(builtin));
         }
         for guest in GUESTS_ON_MACHINES {

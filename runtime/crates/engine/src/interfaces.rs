@@ -19,7 +19,7 @@ use super::worker::serve::SOURCE_IMPORT;
 
 /// Namespaces from which a component may import. Toolchains add WASI imports even if a module does
 /// not use them.
-const KNOWN_NAMESPACES: [&str; 8] = [
+const KNOWN_NAMESPACES: [&str; 9] = [
     "runtime:module/",
     "runtime:host/",
     "runtime:unstable/",
@@ -28,6 +28,7 @@ const KNOWN_NAMESPACES: [&str; 8] = [
     "wasi:filesystem/",
     "wasi:io/",
     "wasi:random/",
+    "wasi:sockets/",
 ];
 
 /// Imports that only definition functions can call.

@@ -170,10 +170,10 @@ impl Engine {
 
         let code = ForeignCode::load(self, digest, || {
             let code = match declared {
-                Some(_) => self.interpreter_code()?,
+                Some(_) => self.shared_code(self.builtins().interpreter())?,
                 None => self.foreign_code(digest, bytes)?,
             };
-            Ok(WorkerProgram { code, declared: declared.map(str::to_owned) })
+            Ok(WorkerProgram { code, declared: declared.map(str::to_owned), adapter: None })
         })?;
 
         let loaded = self.describe(digest, Code::Foreign(Arc::new(code)), declared.is_some())?;
@@ -198,11 +198,10 @@ impl Engine {
         self.builtins().with_digest(&digest).is_some()
     }
 
-    /// Returns the code that all declared types share. It never comes from a worker.
-    fn interpreter_code(&self) -> Result<Vec<u8>, EngineError> {
+    /// Returns the code of a component that serves many modules. It never comes from a worker.
+    pub(super) fn shared_code(&self, builtin: Option<&Builtin>) -> Result<Vec<u8>, EngineError> {
         let missing = || EngineError::Declared("this program has no interpreter".to_owned());
-        let interpreter = self.builtins().interpreter().ok_or_else(missing)?;
-        self.builtin_code(interpreter)?.serialize().map_err(EngineError::Start)
+        self.builtin_code(builtin.ok_or_else(missing)?)?.serialize().map_err(EngineError::Start)
     }
 
     /// Returns the code from this program's file or from the cache, or else compiles it.

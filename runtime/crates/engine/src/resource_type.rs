@@ -77,7 +77,7 @@ impl TypeSession {
 
     /// Returns true if the lifecycle function `read` answers `unsupported`. One that is implemented
     /// traps here, or rejects its input.
-    fn lacks_read(&mut self) -> bool {
+    fn lacks_read(&self) -> bool {
         use lifecycle::{Context, LifecycleError, OperationReason, Prior};
         if !self.has(records::READ) {
             return true;
@@ -97,8 +97,10 @@ impl TypeSession {
             live: true,
             more: Vec::new(),
         };
+        // A trap here must not end the instance that its caller goes on to use.
+        let Ok(mut probe) = self.component.session("read") else { return false };
         matches!(
-            self.call(records::READ, (prior, context)),
+            probe.call(records::READ, (prior, context)),
             Ok(Err(LifecycleError::Unsupported(_)))
         )
     }

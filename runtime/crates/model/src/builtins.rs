@@ -8,6 +8,8 @@ use crate::digest::ComponentDigest;
 
 const INTERPRETER: &str = "declared";
 
+const ADAPTER: &str = "small_world";
+
 /// A component that is built into the program.
 #[derive(Clone, Copy)]
 pub struct Builtin {
@@ -83,12 +85,17 @@ pub struct Builtins(pub &'static [Builtin]);
 impl Builtins {
     /// Returns the resource types and providers.
     pub fn iter(self) -> impl Iterator<Item = &'static Builtin> {
-        self.0.iter().filter(|builtin| builtin.name != INTERPRETER)
+        self.0.iter().filter(|builtin| ![INTERPRETER, ADAPTER].contains(&builtin.name))
     }
 
     /// Returns the component that runs declared types.
     pub fn interpreter(self) -> Option<&'static Builtin> {
         self.0.iter().find(|builtin| builtin.name == INTERPRETER)
+    }
+
+    /// Returns the component that runs the modules of the small world.
+    pub fn adapter(self) -> Option<&'static Builtin> {
+        self.0.iter().find(|builtin| builtin.name == ADAPTER)
     }
 
     pub fn named(self, name: &str) -> Option<&'static Builtin> {

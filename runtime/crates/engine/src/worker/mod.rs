@@ -12,6 +12,8 @@ mod monitor;
 mod process;
 pub(crate) mod protocol;
 pub(crate) mod serve;
+mod small_world;
+mod wasi;
 pub(crate) mod wire;
 
 pub(crate) use monitor::{ForeignCode, TimeLimit, WorkerInstance};

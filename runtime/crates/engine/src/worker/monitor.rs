@@ -57,24 +57,37 @@ impl ForeignCode {
         compile: impl FnOnce() -> Result<WorkerProgram, EngineError>,
     ) -> Result<Self, EngineError> {
         let executable = engine.compiler.program(digest)?.clone();
-        let mut worker = start_confined(&executable, DEFINITION_MEMORY_BYTES, load_allowance())
-            .map_err(|source| EngineError::Worker { digest, source })?;
-        let (is_declared, program) = compile().map(|program| {
-            (program.declared.is_some(), Encoder::new().with(&program).into_message())
-        })?;
-
+        let start = || {
+            start_confined(&executable, DEFINITION_MEMORY_BYTES, load_allowance())
+                .map_err(|source| EngineError::Worker { digest, source })
+        };
         let invalid = |source| EngineError::invalid(digest, source);
-        let (outline, linked) =
-            match send_program(&mut worker, &program, load_allowance()).map_err(invalid)? {
-                LoadReply::Loaded(loaded) => loaded,
-                LoadReply::InvalidDeclaration(errors) if is_declared => {
-                    let lines = host_access::terminal::block(&truncate(errors, MAX_REASON_BYTES));
-                    return Err(EngineError::Declared(lines.join("\n")));
-                }
-                LoadReply::InvalidCode(reason) | LoadReply::InvalidDeclaration(reason) => {
-                    return Err(invalid(reason_of(&reason)));
-                }
-            };
+
+        let mut worker = start()?;
+        let mut parts = compile()?;
+        let is_declared = parts.declared.is_some();
+        let mut program = Encoder::new().with(&parts).into_message();
+        let mut reply = send_program(&mut worker, &program, load_allowance()).map_err(invalid)?;
+
+        // Only a worker parses the module, so only it can tell the world.
+        if let LoadReply::NeedsAdapter = reply {
+            parts.adapter = Some(engine.shared_code(engine.builtins().adapter())?);
+            program = Encoder::new().with(&parts).into_message();
+            worker = start()?;
+            reply = send_program(&mut worker, &program, load_allowance()).map_err(invalid)?;
+        }
+
+        let (outline, linked) = match reply {
+            LoadReply::Loaded(loaded) => loaded,
+            LoadReply::InvalidDeclaration(errors) if is_declared => {
+                let lines = host_access::terminal::block(&truncate(errors, MAX_REASON_BYTES));
+                return Err(EngineError::Declared(lines.join("\n")));
+            }
+            LoadReply::InvalidCode(reason) | LoadReply::InvalidDeclaration(reason) => {
+                return Err(invalid(reason_of(&reason)));
+            }
+            LoadReply::NeedsAdapter => return Err(invalid(reason_of("it does not load"))),
+        };
         let interfaces = outline.check(digest, is_declared)?;
         linked.map_err(|reason| EngineError::IncompatibleWorld {
             digest,

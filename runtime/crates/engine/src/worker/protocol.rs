@@ -50,6 +50,8 @@ pub(crate) struct WorkerProgram {
     pub(crate) code: Vec<u8>,
     /// Text of a declared type.
     pub(crate) declared: Option<String>,
+    /// Machine code of the adapter, for a module of the small world.
+    pub(crate) adapter: Option<Vec<u8>>,
 }
 
 /// Answer to [`WorkerProgram`].
@@ -58,15 +60,17 @@ pub(crate) enum LoadReply {
     Loaded((ComponentOutline, Result<(), String>)),
     InvalidCode(String),
     InvalidDeclaration(String),
+    /// The module belongs to the small world, and the program has no adapter.
+    NeedsAdapter,
 }
 
 wire_variant!(Request { 0 Instantiate(kind), 1 Call(number), });
 wire_variant!(InstanceKind { 0 Definition, 1 Lifecycle(bytes), });
 wire_variant!(Reply { 0 Import(number), 1 Return, 2 StackOverflow, 3 Impure(name), 4 Trap(text), });
-wire_variant!(LoadReply { 0 Loaded(result), 1 InvalidCode(text), 2 InvalidDeclaration(text), });
+wire_variant!(LoadReply { 0 Loaded(result), 1 InvalidCode(text), 2 InvalidDeclaration(text), 3 NeedsAdapter, });
 wire_variant!(Exceeded { 0 Memory, 1 Table, });
 wire_record!(Usage { memory, exceeded });
-wire_record!(WorkerProgram { code, declared });
+wire_record!(WorkerProgram { code, declared, adapter });
 wire_record!(ComponentOutline { imports, exports });
 
 /// An exported function of the contract, with the types of its parameters and its result.

@@ -18,6 +18,8 @@ use super::confine;
 use super::protocol::{
     self, Export, InstanceKind, LoadReply, Reply, Request, Value, WorkerProgram,
 };
+use super::small_world::{self, Coroutine, MODULE_IMPORT, SmallModule};
+use super::wasi::{self, Stderr};
 use super::wire::{self, Decoder, Encoder, Wire};
 use crate::configuration::configuration;
 use crate::definition::DEFINITION_MEMORY_BYTES;
@@ -99,7 +101,8 @@ fn serve_requests(module: &LinkedModule, runtime: &Runtime) -> wasmtime::Result<
             }
             (Request::Call(_), None) => bail!("there is no instance"),
         };
-        send(reply.unwrap_or_else(|error| instance.store.data().reply(&failure(&error))))?;
+        let state = instance.store.data();
+        send(reply.unwrap_or_else(|error| state.reply(&failure(&error, &state.stderr))))?;
     }
 }
 
@@ -113,11 +116,11 @@ fn send(message: Encoder) -> io::Result<()> {
     output.flush()
 }
 
-fn failure(error: &wasmtime::Error) -> Reply {
+fn failure(error: &wasmtime::Error, stderr: &Stderr) -> Reply {
     match (error.downcast_ref(), error.downcast_ref()) {
         (Some(Fault::Impure { import }), _) => Reply::Impure(import.clone()),
         (_, Some(Trap::StackOverflow)) => Reply::StackOverflow,
-        (_, Some(trap)) => Reply::Trap(trap.to_string()),
+        (_, Some(trap)) => Reply::Trap(stderr.last_words().unwrap_or_else(|| trap.to_string())),
         (_, None) => Reply::Trap(format!("{:#}", error.root_cause())),
     }
 }
@@ -135,25 +138,43 @@ fn load(engine: &Engine, program: WorkerProgram) -> (LoadReply, Option<LinkedMod
         Ok(declared) => declared.map(Arc::new),
         Err(errors) => return (LoadReply::InvalidDeclaration(errors.to_string()), None),
     };
-    let code = match cache::deserialize(engine, &program.code) {
-        Ok(code) => code,
-        Err(error) => return (LoadReply::InvalidCode(format!("{error:#}")), None),
+    let code = cache::deserialize(engine, &program.code);
+    let adapter = program.adapter.map(|code| cache::deserialize(engine, &code)).transpose();
+    let (outline, module) = match (code, adapter) {
+        (Err(error), _) | (_, Err(error)) => {
+            return (LoadReply::InvalidCode(format!("{error:#}")), None);
+        }
+        (Ok(code), Ok(None)) if small_world::is_small(&code) => {
+            return (LoadReply::NeedsAdapter, None);
+        }
+        (Ok(code), Ok(None)) => (ComponentOutline::of(&code), link(&code, declared.as_ref(), None)),
+        (Ok(code), Ok(Some(adapter))) => {
+            let linked =
+                SmallModule::link(&code).and_then(|small| link(&adapter, None, Some(&small)));
+            (small_world::outline(&code, &adapter), linked)
+        }
     };
 
-    let module = link(&code, declared.as_ref());
     let linked = module.as_ref().map(drop).map_err(|error| format!("{error:#}"));
-    (LoadReply::Loaded((ComponentOutline::of(&code), linked)), module.ok())
+    (LoadReply::Loaded((outline, linked)), module.ok())
 }
 
-fn link(code: &Component, declared: Option<&Arc<DeclaredType>>) -> wasmtime::Result<LinkedModule> {
+fn link(
+    code: &Component,
+    declared: Option<&Arc<DeclaredType>>,
+    small: Option<&Arc<SmallModule>>,
+) -> wasmtime::Result<LinkedModule> {
     let new_linker = |is_linked: fn(&str) -> bool| {
         let mut linker = Linker::new(code.engine());
         protocol::link_imports(&mut linker, is_linked)?;
         if let Some(declared) = declared {
             link_source(&mut linker, declared)?;
         }
+        if let Some(small) = small {
+            small.add_to(&mut linker)?;
+        }
         purity::trap_other_imports(&mut linker, code, |name| {
-            is_linked(name) || name == SOURCE_IMPORT
+            is_linked(name) || [SOURCE_IMPORT, MODULE_IMPORT].contains(&name)
         })?;
         wasmtime::Result::<_>::Ok(linker)
     };
@@ -211,14 +232,37 @@ fn call_import(call: Encoder) -> io::Result<Vec<u8>> {
     receive()
 }
 
-/// State of the store in a worker. Its WASI has no files, variables or sockets.
+/// State of a store in a worker.
 pub(super) struct WorkerState {
-    limiter: Limiter,
+    pub(super) kind: InstanceKind,
+    pub(super) limiter: Limiter,
+    pub(super) stderr: Stderr,
+    pub(super) coroutine: Coroutine,
     wasi: WasiCtx,
     wasi_table: ResourceTable,
 }
 
 impl WorkerState {
+    /// Creates a store with the limits of its kind.
+    pub(super) fn store(engine: &Engine, kind: InstanceKind, stderr: Stderr) -> Store<Self> {
+        let limiter = match kind {
+            InstanceKind::Definition => Limiter::strict(DEFINITION_MEMORY_BYTES),
+            InstanceKind::Lifecycle(memory_bytes) => Limiter::lenient(memory_bytes),
+        };
+        let wasi = wasi::context(kind, &stderr);
+        let mut wasi_table = ResourceTable::new();
+        wasi_table.set_max_capacity(MAX_HANDLES);
+
+        let coroutine = Coroutine::default();
+        let mut store =
+            Store::new(engine, Self { kind, limiter, stderr, coroutine, wasi, wasi_table });
+        store.limiter(|state| &mut state.limiter);
+        limit_calls(&mut store);
+        // No clock ticks in a worker. The main process kills it instead.
+        store.set_epoch_deadline(1);
+        store
+    }
+
     fn reply(&self, reply: &Reply) -> Encoder {
         Encoder::new().with(&self.limiter.usage()).with(reply)
     }
@@ -241,20 +285,7 @@ pub(super) struct RunningInstance<'w> {
 
 impl<'w> RunningInstance<'w> {
     fn new(module: &'w LinkedModule, runtime: &'w Runtime, kind: InstanceKind) -> Self {
-        let limiter = match kind {
-            InstanceKind::Definition => Limiter::strict(DEFINITION_MEMORY_BYTES),
-            InstanceKind::Lifecycle(memory_bytes) => Limiter::lenient(memory_bytes),
-        };
-        let wasi = WasiCtx::builder().max_random_size(1 << 20).build();
-        let mut wasi_table = ResourceTable::new();
-        wasi_table.set_max_capacity(MAX_HANDLES);
-
-        let state = WorkerState { limiter, wasi, wasi_table };
-        let mut store = Store::new(module.definition.engine(), state);
-        store.limiter(|state| &mut state.limiter);
-        limit_calls(&mut store);
-        // No clock ticks in a worker. The main process kills it instead.
-        store.set_epoch_deadline(1);
+        let store = WorkerState::store(module.definition.engine(), kind, Stderr::new());
         Self { module, runtime, store, instance: None, work: None }
     }
 

@@ -1,0 +1,1 @@
+# This component is no resource type. docs/examples/modules has types that it runs.
