@@ -1,33 +1,44 @@
-//! SDK for resource types and providers of `runtime`.
+//! SDK for resource types of `runtime`. A type is one struct and three functions:
 //!
-//! A resource type is one WebAssembly component that exports the world `resource-type` of `wit/`.
-//! This crate generates the bindings of that world and offers simpler Rust traits on top of them:
+//! ```
+//! use runtime_sdk::simple::*;
 //!
-//! - [`simple::Simple`]: one struct and three functions. Start here. The others are for types that
-//!   need assets, orders, blocks or rules for replacement.
-//! - [`Definition`]: the pure half. It runs on the controller, and again on the node to check the
-//!   bundle.
-//! - [`StateType`]: the half that runs on the node, for types that read a state, compare it and
-//!   apply the difference.
-//! - [`ResourceType`]: the same half for all other types: commands, refresh, prerequisites. Every
-//!   `StateType` implements it.
+//! /// A file with one line of text.
+//! #[derive(Resource)]
+//! #[resource(name = "note")]
+//! struct Note {
+//!     /// Absolute path of the file.
+//!     #[attribute(identity)]
+//!     path: String,
+//!     /// Text of the line.
+//!     text: String,
+//! }
 //!
-//! The attributes of a declaration are the fields of a struct that derives
-//! [`Attributes`](trait@Attributes). The derive generates descriptors and readers from the fields.
+//! impl Simple for Note {
+//!     const NEEDS: &[Need] = &[Need::file("/srv/**", "path")];
 //!
-//! A module implements `Definition` and one of the other two traits for a type, and calls
-//! `runtime_sdk::export_resource_type!(Thing);`. The macro adds the behaviour that all types
-//! share: strict decoding, canonical JSON, and one comparison for check and verify.
+//!     fn get(&self) -> Result<Option<Self>> {
+//!         Ok(read_file(&self.path)?.map(|text| Self { path: self.path.clone(), text }))
+//!     }
 //!
-//! A type that delegates its work to providers (such as apt for package) sets
-//! [`Definition::HAS_PROVIDERS`]. It calls the selected provider through [`selected_provider`]. A
-//! provider is a separate component, written with [`provider`].
+//!     fn set(&self, _found: Option<&Self>) -> Result<()> {
+//!         write_file(&self.path, &self.text)
+//!     }
 //!
-//! A module that needs neither trait can implement the generated traits of [`bindings`] and call
-//! [`export_component!`].
+//!     fn delete(&self) -> Result<()> {
+//!         remove_file(&self.path)
+//!     }
+//! }
+//! ```
 //!
-//! Definitions can be tested without WebAssembly: [`testing`] runs them natively, with attributes
-//! from memory. Host calls work only in a component.
+//! There are three ways to write a type. Take the first that is enough:
+//!
+//! 1. Declare it in HCL, without this crate.
+//! 2. Implement [`Simple`](simple::Simple), as above. It can have a configuration, outputs, rules for
+//!    replacement, a stable id and migration.
+//! 3. Implement the [`full`] lifecycle.
+//!
+//! [`FakeHost`](testing::FakeHost) runs both kinds in unit tests, without WebAssembly and without root.
 
 #![deny(missing_docs)]
 
@@ -43,57 +54,17 @@ extern crate self as runtime_sdk;
 )]
 pub mod bindings;
 
-pub mod json;
-
-pub mod diagnostic;
-
-pub mod attribute;
-
-pub mod attribute_type;
-
-pub mod block;
-
-pub mod output;
-
-pub mod attributes;
-
-pub mod ensure;
-
-pub mod parameters;
-
-pub mod values;
-
-pub mod path;
-
-pub mod principal;
-
-pub mod account;
-
 mod access;
 
 mod impact;
 
-pub mod definition;
-
-pub mod rules;
-
-pub mod catalog;
-
-pub mod node;
+pub mod full;
 
 pub mod simple;
-
-pub mod state_type;
-
-pub mod resource_type;
-
-pub mod processes;
 
 mod text;
 
 pub mod provider;
-
-pub mod selected_provider;
 
 mod source_file;
 
@@ -102,11 +73,7 @@ mod file_name;
 mod ownership;
 
 mod chmod;
-pub mod mode;
-
 mod validation_program;
-
-pub mod log;
 
 #[doc(hidden)]
 pub mod panic;
@@ -118,65 +85,14 @@ mod adapter;
 #[cfg(all(target_family = "wasm", feature = "allocator"))]
 mod memory;
 
-pub use account::{AccountId, AccountName};
-pub use adapter::{Adapter, HeldWork};
-pub use attribute::{Attribute, Type};
-pub use attribute_type::AttributeType;
-pub use attributes::Attributes;
-pub use bindings::exports::runtime::module::definition::{
-    Access, AccessKind, AssetRequest, AssetSource, Capability, CommandEffect, DefinitionError,
-    EnsureVocabulary, Facilities, RecordSelectors, Semantics,
-};
-pub use bindings::exports::runtime::module::lifecycle::{
-    Action, Change, ContentChange, Context, PlannedKind, PlannedObject, Prior, Validation,
-};
-pub use bindings::exports::runtime::module::orders::{Edge, EdgeReason};
-pub use bindings::exports::runtime::module::records::RecordedState;
-pub use bindings::exports::runtime::module::safety::{Conflict, Safety};
-pub use bindings::exports::runtime::module::test_view::TestedState;
-pub use bindings::runtime::host::results::{
-    Diagnostic, EffectClass, Failure, InterruptedOperation, LifecycleError, OperationReason,
-    Outcome,
-};
-pub use bindings::runtime::host::types::{HostError, Text};
-pub use bindings::runtime::host::{
-    accounts, assets, facts, files, http, packages, secrets, systemd, undo,
-};
-pub use bindings::runtime::module::catalog_view::Peer;
-pub use bindings::runtime::module::descriptors::Role;
-pub use bindings::runtime::module::types::{
-    AssetRef, Claim, Digest, Effect, Footprint, Part, Qualifier, ResourceId,
-};
-pub use bindings::runtime::unstable;
-pub use block::Block;
-pub use catalog::{Catalog, TypedPeer};
-pub use chmod::ModeChange;
-pub use definition::{Compiled, Definition};
-pub use diagnostic::DefinitionResult;
-pub use ensure::{Ensure, Presence, Vocabulary};
-pub use file_name::FileName;
-pub use impact::{Impact, ImpactKind};
-pub use mode::Mode;
-pub use node::{HostCall, NodeResult, Progress};
-pub use output::Output;
-pub use ownership::Ownership;
-pub use parameters::{Child, Parameters};
-pub use principal::Principal;
-pub use resource_type::{CheckResult, Needed, Reading, ResourceType, Verification};
-pub use rules::Rules;
-pub use runtime_sdk_derive::{AttributeType, Attributes, Ensure};
+#[doc(hidden)]
+pub use full::*;
 #[doc(hidden)]
 pub use serde as __serde;
-pub use serde_json::Value;
-pub use source_file::source_file;
-pub use state_type::StateType;
-pub use text::Encoding;
-pub use validation_program::ValidationProgram;
-pub use values::{Asset, Bytes, FileText, Sensitive};
 #[doc(hidden)]
 pub use wit_bindgen as __wit_bindgen;
 
-/// Exports the component of a [`ResourceType`]: `export_resource_type!(File);`. Call it once per
+/// Exports the component of a [`ResourceType`](full::ResourceType): `export_resource_type!(File);`. Call it once per
 /// crate.
 #[macro_export]
 macro_rules! export_resource_type {

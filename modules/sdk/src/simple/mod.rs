@@ -1,36 +1,5 @@
 //! The small way to write a resource type: one struct and three functions.
 //!
-//! ```
-//! use runtime_sdk::simple::*;
-//!
-//! /// A file with one line of text.
-//! #[derive(Resource)]
-//! #[resource(name = "note")]
-//! struct Note {
-//!     /// Absolute path of the file.
-//!     #[attribute(identity)]
-//!     path: String,
-//!     /// Text of the line.
-//!     text: String,
-//! }
-//!
-//! impl Simple for Note {
-//!     const NEEDS: &[Need] = &[Need::file("/srv/**", "path")];
-//!
-//!     fn get(&self) -> Result<Option<Self>> {
-//!         Ok(read_file(&self.path)?.map(|text| Self { path: self.path.clone(), text }))
-//!     }
-//!
-//!     fn set(&self, _found: Option<&Self>) -> Result<()> {
-//!         write_file(&self.path, &self.text)
-//!     }
-//!
-//!     fn delete(&self) -> Result<()> {
-//!         remove_file(&self.path)
-//!     }
-//! }
-//! ```
-//!
 //! The SDK derives the rest: `ensure`, the desired state, the claim, effects and requests,
 //! validation, the changes of a plan, the undo of requests, and the view for tests. The derive also
 //! exports the component. [`FakeHost`](crate::testing::FakeHost) tests such a type without a node.
