@@ -7,7 +7,7 @@ use crate::{AssetSource, Compiled, DefinitionResult, Diagnostic};
 const HTTPS_PREFIX: &str = "https://";
 
 /// Returns the source of the file that `attribute` names: a path beneath the manifest's directory,
-/// or an `https` URL. Without a checksum, the host takes that of the lock file.
+/// or a URL. Without a checksum, the host takes that of the lock file, for `https`.
 ///
 /// # Errors
 /// If the URL or the checksum is invalid.
@@ -27,8 +27,13 @@ pub fn source_file(
     if !has_scheme(&source) {
         return Ok(AssetSource::Local(source));
     }
-    let is_checked_http = source.starts_with("http://") && checksum.is_some();
-    if !source.starts_with(HTTPS_PREFIX) && !is_checked_http {
+    if source.starts_with("s3://") && checksum.is_none() {
+        return Err(Diagnostic::at(attribute, "a file from `s3://` needs a checksum")
+            .hint("set `checksum` to `sha256:` and the 64 hex digits that `sha256sum` prints"));
+    }
+    let is_checked =
+        ["http://", "s3://"].iter().any(|it| source.starts_with(it)) && checksum.is_some();
+    if !source.starts_with(HTTPS_PREFIX) && !is_checked {
         return Err(Diagnostic::at(attribute, "the URL does not start with `https://`")
             .hint("use an `https` URL, an `http` URL with `checksum`, or a file beneath the manifest's directory"));
     }

@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn other_url_schemes_are_rejected() {
         for address in
-            ["HTTPS://example.org/motd", "ftp://x", "s3://bucket/key", "file:///etc/motd"]
+            ["HTTPS://example.org/motd", "ftp://x", "gs://bucket/key", "file:///etc/motd"]
         {
             let (attribute, message, hint) = refusal(&of(address).set("checksum", digest()));
             assert_eq!(

@@ -23,6 +23,7 @@ pub(super) fn settings(environment: &Environment) -> Result<sources::SourceSetti
         timeout: options.source_timeout.unwrap_or(sources::DEFAULT_TIMEOUT),
         ca_file: options.ca_file.clone(),
         proxy: environment.proxy(),
+        s3: sources::S3Settings::from_variables(|names| environment.variable(names)),
         logins: options.url_logins.as_deref().map(logins).transpose()?.unwrap_or_default(),
     })
 }

@@ -8,6 +8,7 @@ use runtime_language::diagnostic::Diagnostic;
 use runtime_model::asset::AssetRef;
 use runtime_model::digest::{AssetDigest, Checksum};
 use runtime_model::expression::SourceSpan;
+use runtime_model::ids::ResourceId;
 use runtime_model::ids::SecretSlot;
 
 use super::Compiler;
@@ -182,10 +183,16 @@ impl Compiler {
 
     /// Checks a source before anything is acquired: the address must be allowed and have a
     /// checksum.
-    pub(super) fn check_pending(&self, pending: &PendingAsset) -> Option<()> {
+    pub(super) fn check_pending(&self, id: &ResourceId, pending: &PendingAsset) -> Option<()> {
         let AssetOrigin::Url(address) = &pending.origin else { return Some(()) };
         let checksum = self.checksum_of(pending);
-        let refusal = match self.acquire.permits(address) {
+        let permitted = if is_s3(address) && self.evaluation.is_in_role_from_git(id) {
+            Err(AcquireError::S3Refused { user: "a role from git" })
+        } else {
+            self.acquire.permits(address)
+        };
+
+        let refusal = match permitted {
             Err(error) => acquire_diagnostic(pending, &error),
             Ok(()) if checksum.is_none() => missing_checksum_error(&pending.span),
             Ok(()) => return Some(()),
@@ -224,7 +231,19 @@ fn acquire_diagnostic(pending: &PendingAsset, error: &AcquireError) -> Diagnosti
             format!("cannot download `{}`", address.split(['?', '#']).next().unwrap_or_default())
         }
     };
-    Diagnostic::error(span, summary).label(error.to_string()).hint(error.hint())
+    let hint = match (&pending.origin, error) {
+        (AssetOrigin::Url(address), AcquireError::Status { status: 300..404 })
+            if is_s3(address) =>
+        {
+            Some("check `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and `AWS_REGION`".to_owned())
+        }
+        _ => error.hint(),
+    };
+    Diagnostic::error(span, summary).label(error.to_string()).hint(hint)
+}
+
+fn is_s3(address: &str) -> bool {
+    address.get(..3).is_some_and(|start| start.eq_ignore_ascii_case("s3:"))
 }
 
 #[cfg(test)]

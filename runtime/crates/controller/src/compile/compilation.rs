@@ -214,7 +214,7 @@ impl<'c> Compilation<'c> {
             checksum_error: request.checksum_error.clone(),
             span,
         };
-        self.compiler.check_pending(&pending).ok_or(NotCompiled::Reported)?;
+        self.compiler.check_pending(&self.declaration.id, &pending).ok_or(NotCompiled::Reported)?;
         Ok(pending)
     }
 

@@ -124,7 +124,7 @@ impl Compilation<'_> {
             self.local_origin(&text, &span)?
         };
         let pending = PendingAsset { name, origin, checksum, checksum_error: None, span };
-        self.compiler.check_pending(&pending).ok_or(NotCompiled::Reported)?;
+        self.compiler.check_pending(&self.declaration.id, &pending).ok_or(NotCompiled::Reported)?;
         Ok(pending)
     }
 }

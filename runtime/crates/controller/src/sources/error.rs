@@ -45,6 +45,9 @@ pub enum AcquireError {
         /// Prefix that would allow it.
         prefix: String,
     },
+    /// Text that others have written names an `s3:` address.
+    #[error("{user} cannot use `s3:`, which reads with your credentials")]
+    S3Refused { user: &'static str },
     /// The server redirects to an address that cannot be fetched.
     #[error("redirect to `{to}` refused: {reason}")]
     Redirect {
@@ -136,6 +139,9 @@ impl AcquireError {
             | Self::Redirect { reason: RedirectError::NotAllowed { prefix }, .. } => Some(format!(
                 "to allow the URL, write `allow_urls = [\"{prefix}\"]` into `runtime.hcl`"
             )),
+            Self::S3Refused { .. } => {
+                Some("use an `https` URL, or declare the file in your own manifest".to_owned())
+            }
             Self::TooLarge { .. } => {
                 Some("to allow larger files, raise `max_source_size` in `runtime.hcl`".to_owned())
             }

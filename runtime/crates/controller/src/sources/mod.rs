@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 pub use error::{AcquireError, RedirectError};
-pub use fetch::{Address, Logins, PrefixError, ProxySettings, UrlPrefix};
+pub use fetch::{Address, Logins, PrefixError, ProxySettings, S3Settings, UrlPrefix};
 pub(crate) use local::LocalSources;
 use runtime_model::digest::{AssetDigest, Checksum};
 use sha2::{Digest as _, Sha256};
@@ -48,6 +48,7 @@ pub struct SourceSettings {
     pub ca_file: Option<PathBuf>,
     pub proxy: ProxySettings,
     pub logins: Logins,
+    pub s3: S3Settings,
     /// Checksums from the lock file, by address.
     pub pins: BTreeMap<String, AssetDigest>,
 }
@@ -62,6 +63,7 @@ impl Default for SourceSettings {
             ca_file: None,
             proxy: ProxySettings::default(),
             logins: Logins::default(),
+            s3: S3Settings::default(),
             pins: BTreeMap::new(),
         }
     }

@@ -70,6 +70,17 @@ impl Evaluation {
         }
     }
 
+    /// Returns true if one of the roles around a resource comes from git.
+    pub fn is_in_role_from_git(&self, resource: &ResourceId) -> bool {
+        let is_from_git = |role: &&Declaration| {
+            directory_of(role).is_ok_and(|it| crate::manifest::git::split_copy(&it).is_some())
+        };
+        let around: Vec<ResourceId> = std::iter::successors(resource.role(), ResourceId::role)
+            .map(|role| role.split_key().map_or(role.clone(), |(group, _)| group))
+            .collect();
+        self.state().roles.iter().filter(is_from_git).any(|role| around.contains(&role.id))
+    }
+
     pub(super) fn member(
         &self,
         (name, value): (String, Value),

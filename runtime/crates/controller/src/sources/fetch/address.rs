@@ -9,7 +9,7 @@ use url::Url;
 /// Maximum length of an address, in bytes.
 const MAX_ADDRESS_BYTES: usize = 2_048;
 
-/// A normalized `https` or `http` address: lower-case host, no default port, no `.` and `..`, no fragment,
+/// A normalized `https`, `http` or `s3` address: lower-case host, no default port, no `.` and `..`, no fragment,
 /// no credentials.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address(Url);
@@ -25,15 +25,21 @@ impl Address {
     pub(super) fn join(&self, location: &str) -> Result<Self, String> {
         check_text(location)?;
         let next = Self::check(self.0.join(location).map_err(|error| error.to_string())?)?;
+        if next.is_s3() {
+            return Err("it leads to `s3:`".to_owned());
+        }
         if self.is_encrypted() && !next.is_encrypted() {
             return Err("it leads from `https:` to `http:`".to_owned());
         }
         Ok(next)
     }
 
-    fn check(mut url: Url) -> Result<Self, String> {
-        if !matches!(url.scheme(), "https" | "http") {
+    pub(super) fn check(mut url: Url) -> Result<Self, String> {
+        if !matches!(url.scheme(), "https" | "http" | "s3") {
             return Err(format!("unsupported scheme `{}:`, expected `https:`", url.scheme()));
+        }
+        if url.scheme() == "s3" && !names_object(&url) {
+            return Err("expected `s3://BUCKET/KEY`, without a port or a query".to_owned());
         }
         if !url.username().is_empty() || url.password().is_some() {
             return Err(
@@ -55,6 +61,14 @@ impl Address {
     /// Returns true for `https`.
     pub(super) fn is_encrypted(&self) -> bool {
         self.0.scheme() == "https"
+    }
+
+    pub(super) fn is_s3(&self) -> bool {
+        self.0.scheme() == "s3"
+    }
+
+    pub(super) fn path(&self) -> &str {
+        self.0.path()
     }
 
     /// Returns host and port, for messages and proxies.
@@ -125,6 +139,13 @@ impl UrlPrefix {
                 rest.is_empty() || own.path().ends_with('/') || rest.starts_with('/')
             })
     }
+}
+
+/// Returns true if an `s3` URL has a valid name of a bucket, which becomes a part of a host or a path.
+fn names_object(url: &Url) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+    let is_bucket = |name: &str| !name.starts_with('.') && name.bytes().all(is_allowed);
+    url.host_str().is_some_and(is_bucket) && url.port().is_none() && url.query().is_none()
 }
 
 /// Rejects characters that the URL parser would silently remove.

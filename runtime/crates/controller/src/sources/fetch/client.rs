@@ -8,7 +8,7 @@ use ureq::http::{HeaderMap, Response, StatusCode, header};
 use ureq::tls::Certificate;
 use ureq::{Agent, Body, Error};
 
-use super::{AcquireError, Address, Logins, ProxySettings};
+use super::{AcquireError, Address, Logins, ProxySettings, S3Settings};
 use crate::sources::RedirectError;
 
 /// Maximum number of redirects.
@@ -22,6 +22,7 @@ pub(super) struct Client {
     agent: Agent,
     proxy: ProxySettings,
     logins: Logins,
+    s3: S3Settings,
 }
 
 /// Address to fetch, with the check for redirects.
@@ -56,8 +57,9 @@ impl Client {
         roots: Vec<Certificate<'static>>,
         proxy: ProxySettings,
         logins: Logins,
+        s3: S3Settings,
     ) -> Self {
-        Self { agent: runtime_distribution::http::agent(&roots), proxy, logins }
+        Self { agent: runtime_distribution::http::agent(&roots), proxy, logins, s3 }
     }
 
     fn send(
@@ -99,6 +101,12 @@ impl DownloadSource<'_> {
         rest: Option<&RemainingRange>,
         deadline: Instant,
     ) -> Result<HttpResponse, AcquireError> {
+        if self.address.is_s3() {
+            // The signature follows no redirect.
+            let signed = self.client.s3.sign(self.address)?;
+            return parse_response(self.client.send(&signed, rest, deadline)?, rest);
+        }
+
         let mut address = self.address.clone();
         for _ in 0..=MAX_REDIRECTS {
             let response = self.client.send(&address, rest, deadline)?;

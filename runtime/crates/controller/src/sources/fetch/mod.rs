@@ -1,4 +1,4 @@
-//! Fetches `https` addresses. Each address and redirect must have an allowed prefix. Content is
+//! Fetches `https` and `s3` addresses. Each address and redirect must have an allowed prefix. Content is
 //! verified by checksum, and cached by digest.
 
 mod address;
@@ -6,6 +6,7 @@ mod cache;
 mod client;
 mod download;
 mod login;
+mod s3;
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
@@ -17,6 +18,7 @@ pub use login::Logins;
 pub use runtime_distribution::http::ProxySettings;
 use runtime_distribution::http::{CertificatesError, trusted_roots};
 use runtime_model::digest::{AssetDigest, Checksum};
+pub use s3::S3Settings;
 
 use super::{
     AcquireError, AcquiredSource, DownloadDirectories, DownloadProgress, SourceSettings,
@@ -50,6 +52,9 @@ impl Fetcher {
     pub(super) fn parse_allowed_address(&self, text: &str) -> Result<Address, AcquireError> {
         let address =
             Address::parse(text).map_err(|reason| AcquireError::NotAnAddress { reason })?;
+        if address.is_s3() && crate::Project::is_untrusted() {
+            return Err(AcquireError::S3Refused { user: "a project under `--untrusted`" });
+        }
         if self.settings.addresses.iter().any(|prefix| prefix.covers(&address)) {
             Ok(address)
         } else {
@@ -131,7 +136,12 @@ impl Fetcher {
             |CertificatesError { path, reason }| AcquireError::Certificates { path, reason },
         )?;
         let new_session = Arc::new(FetchSession {
-            client: Client::new(roots, self.settings.proxy.clone(), self.settings.logins.clone()),
+            client: Client::new(
+                roots,
+                self.settings.proxy.clone(),
+                self.settings.logins.clone(),
+                self.settings.s3.clone(),
+            ),
             cache: Arc::new(
                 DownloadCache::open(&self.directories)
                     .map_err(|source| AcquireError::Store { source })?,
