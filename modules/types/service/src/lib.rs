@@ -82,6 +82,8 @@ impl Definition for Service {
     }
 }
 
+const NOT_STARTED: &str = "not started, since no init system runs in another root";
+
 impl ResourceType for Service {
     type Work = Observation;
     type Applied = ();
@@ -94,8 +96,23 @@ impl ResourceType for Service {
     }
 
     fn check(desired: &Desired, context: &Context) -> NodeResult<CheckResult<Observation>> {
+        let cannot_start =
+            !context.live && desired.ensure == Some(service_provider::Ensure::Running);
         let desired = &attainable(desired, context);
         let mut found: Observation = selected_provider::read(desired)?;
+        if cannot_start && !desired.needs_definition() {
+            if !found.exists {
+                let reason = "the service does not exist in this root; install its package first";
+                return Ok(CheckResult::CannotPlan(reason.to_owned()));
+            }
+            if !desired.changes_anything() {
+                return Ok(CheckResult::Skipped(NOT_STARTED.to_owned()));
+            }
+        }
+        if cannot_start {
+            runtime_sdk::log::info(NOT_STARTED);
+        }
+
         // A generator may make the service from any file, but only at a reload.
         let is_reloaded = context.performed.iter().any(|action| action == DAEMON_RELOAD);
         found.definition_changed |= found.may_be_generated && !is_reloaded && context.live;
