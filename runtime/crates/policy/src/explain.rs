@@ -277,8 +277,10 @@ fn explain_secret(rule: &SecretRule, policy: &Policy) -> String {
     if !rule.bundles.is_empty() {
         sentences.push(format!("only in the bundle {}", quoted_list(&rule.bundles)));
     }
-    if let Some(patterns) = &rule.paths {
-        sentences.push(format!("only in the file {}", quoted_list(patterns)));
+    match rule.paths.as_deref() {
+        Some([]) => sentences.push("in no file".to_owned()),
+        Some(patterns) => sentences.push(format!("only in the file {}", quoted_list(patterns))),
+        None => {}
     }
     if let Some(mode) = rule.mode {
         sentences.push(format!("only in files with at most mode {mode:04o}"));
