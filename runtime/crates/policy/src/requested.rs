@@ -104,7 +104,7 @@ fn may_be_granted(request: &Capability, grant: &Grant) -> bool {
         }
         (Some(HostInterface::Processes), Some(program)) => {
             let mut granted = objects.commands.get(verb).into_iter().flatten();
-            let user = program.users.iter().find(|user| !user.contains('*') && *user != "root");
+            let user = program.users.iter().find(|user| !user.contains('*'));
             granted.any(|granted| {
                 granted.may_overlap(&request.scope, &program.arguments)
                     && user.is_none_or(|user| may_list_user(&granted.inputs().users, user))
@@ -117,6 +117,7 @@ fn may_be_granted(request: &Capability, grant: &Grant) -> bool {
 /// A rule may also list the id of the user, which only the call compares.
 fn may_list_user(users: &[host_access::NamePattern], user: &str) -> bool {
     user.parse::<u32>().is_ok()
+        || (user == "root" && users.is_empty())
         || users.iter().any(|listed| listed.matches(user) || listed.as_str().parse::<u32>().is_ok())
 }
 
