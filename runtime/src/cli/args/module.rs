@@ -22,23 +22,27 @@ pub enum ModuleCommand {
     List(ModuleListArgs),
 }
 
-/// Create a crate for a new resource type
+/// Create a new resource type, in Rust or Python
 ///
-/// The crate contains a working type with tests, the SDK and the contract (WIT). It builds without
+/// The directory contains a working type with tests, the SDK and the contract (WIT). It builds without
 /// any other file of this project. Build it with `runtime module build`, with `cargo component
 /// build`, or with any toolchain that produces components.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
   runtime module new nginx_vhost
-  runtime module new nginx_vhost crates/nginx-vhost")]
+  runtime module new nginx_vhost crates/nginx-vhost
+  runtime module new grafana_folder --language python")]
 pub struct ModuleNewArgs {
     /// Name of the resource type: lower-case letters, digits and `_`
     #[arg(value_name = "NAME")]
     pub name: TypeName,
-    /// Directory for the crate; must be empty or missing [default: NAME]
+    /// Directory for the files; must be empty or missing [default: NAME]
     #[arg(value_name = "DIR")]
     pub directory: Option<PathBuf>,
+    /// Language of the type
+    #[arg(long, value_name = "LANGUAGE", default_value = "rust")]
+    pub language: crate::cli::scaffold::Language,
 }
 
 /// Replace the copy of the SDK in a crate with the SDK of this program
@@ -59,6 +63,7 @@ pub struct ModuleUpdateSdkArgs {
 /// Build a crate into a component
 ///
 /// Compiles the crate with cargo for a WebAssembly target and converts the result to a component.
+/// For a type in Python, it runs componentize-py.
 /// Prints the digest of the component, for use in a policy.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\

@@ -17,6 +17,19 @@ pub(super) const TEMPLATES: &[(&str, &str)] = &[
     ("vendor/runtime-sdk/derive/Cargo.toml", include_str!("templates/derive.Cargo.toml.in")),
 ];
 
+/// The same for a type in Python.
+pub(super) const PYTHON_TEMPLATES: &[(&str, &str)] = &[
+    ("README.md", include_str!("python/README.md.in")),
+    ("samples.hcl", include_str!("templates/samples.hcl.in")),
+    ("try.hcl", include_str!("templates/try.hcl.in")),
+    (".gitignore", "__pycache__/\n*.wasm\n/target\n"),
+    ("main.py", include_str!("python/main.py.in")),
+    ("test_main.py", include_str!("python/test_main.py.in")),
+    ("runtime_sdk.py", include_str!("python/runtime_sdk.py")),
+    (super::PYTHON_ENTRY, include_str!("python/runtime_component.py")),
+    ("simple.wit", include_str!("../../../../wit/deps/simple/simple.wit")),
+];
+
 static SDK: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../modules/sdk/src");
 static DERIVE: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../modules/sdk/derive/src");
 static CONTRACT: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../wit");

@@ -16,17 +16,31 @@ const NAME_PLACEHOLDER: &str = "@NAME@";
 /// Placeholder for the name of the Rust type.
 const STRUCT_PLACEHOLDER: &str = "@STRUCT@";
 
-/// Returns the files of a crate for the type `name`, each with its relative path and its text.
-pub fn files(name: &TypeName) -> Vec<(PathBuf, String)> {
+/// The file from which the build of a type in Python starts.
+pub const PYTHON_ENTRY: &str = "runtime_component.py";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Language {
+    Rust,
+    Python,
+}
+
+/// Returns the files of a module for the type `name`, each with its relative path and its text.
+pub fn files(name: &TypeName, language: Language) -> Vec<(PathBuf, String)> {
     let struct_name = struct_name(name);
     let fill = |text: &str| {
         text.replace(NAME_PLACEHOLDER, name.as_str())
             .replace(STRUCT_PLACEHOLDER, &struct_name)
             .replace("@VERSION@", env!("CARGO_PKG_VERSION"))
     };
+    let (templates, directories) = match language {
+        Language::Rust => (embedded::TEMPLATES, &embedded::COPIED_DIRECTORIES[..]),
+        Language::Python => (embedded::PYTHON_TEMPLATES, &[][..]),
+    };
+
     let mut files: Vec<_> =
-        embedded::TEMPLATES.iter().map(|(path, text)| (PathBuf::from(path), fill(text))).collect();
-    for (path, directory) in embedded::COPIED_DIRECTORIES {
+        templates.iter().map(|(path, text)| (PathBuf::from(path), fill(text))).collect();
+    for (path, directory) in directories {
         copy(Path::new(path), directory, &mut files);
     }
     files
@@ -43,9 +57,9 @@ fn copy(to: &Path, directory: &Dir<'_>, files: &mut Vec<(PathBuf, String)>) {
 /// # Errors
 /// If the directory is not empty, or a file cannot be written. Files that are already written
 /// remain.
-pub fn write(name: &TypeName, directory: &Path) -> Result<usize, CommandError> {
+pub fn write(name: &TypeName, language: Language, directory: &Path) -> Result<usize, CommandError> {
     check_empty(directory, "choose another directory: `runtime module new NAME DIR`")?;
-    let files = files(name);
+    let files = files(name, language);
     for (path, text) in &files {
         write_file(&directory.join(path), text)?;
     }
@@ -63,7 +77,7 @@ pub fn update_sdk(directory: &Path) -> Result<(), CommandError> {
     std::fs::create_dir_all(&sdk).map_err(error)?;
     let staging = tempfile::tempdir_in(directory.join("vendor")).map_err(error)?;
     let [old, new] = ["old", "new"].map(|name| staging.path().join(name));
-    for (path, text) in files(&"sdk".parse().expect("this is a name")) {
+    for (path, text) in files(&"sdk".parse().expect("this is a name"), Language::Rust) {
         if let Ok(path) = path.strip_prefix(SDK_DIRECTORY) {
             write_file(&new.join(path), &text)?;
         }

@@ -9,7 +9,7 @@ fn repository() -> PathBuf {
 }
 
 fn files_of(name: &str) -> BTreeMap<String, String> {
-    files(&name.parse().unwrap())
+    files(&name.parse().unwrap(), Language::Rust)
         .into_iter()
         .map(|(path, text)| (path.to_str().unwrap().to_owned(), text))
         .collect()
@@ -112,7 +112,7 @@ fn names_are_filled_in() {
 #[test]
 fn update_replaces_only_the_sdk() {
     let directory = tempfile::tempdir().unwrap();
-    write(&"greeting".parse().unwrap(), directory.path()).unwrap();
+    write(&"greeting".parse().unwrap(), Language::Rust, directory.path()).unwrap();
     let (fresh, at) = (listing(directory.path()), |path| directory.path().join(path));
     for path in ["src/lib.rs", "vendor/runtime-sdk/src/lib.rs", "vendor/runtime-sdk/src/gone.rs"] {
         std::fs::write(at(path), "old").unwrap();
@@ -128,12 +128,12 @@ fn write_refuses_non_empty_directory() {
     let directory = tempfile::tempdir().unwrap();
     let name: TypeName = "greeting".parse().unwrap();
     let target = directory.path().join("a/b");
-    let count = write(&name, &target).unwrap();
+    let count = write(&name, Language::Rust, &target).unwrap();
     assert_eq!(listing(&target).len(), count);
-    let error = write(&name, &target).unwrap_err();
+    let error = write(&name, Language::Rust, &target).unwrap_err();
     assert_eq!(error.exit(), Exit::Usage);
     let file = directory.path().join("file");
     std::fs::write(&file, "mine").unwrap();
-    assert!(matches!(write(&name, &file), Err(CommandError::Usage { .. })));
+    assert!(matches!(write(&name, Language::Rust, &file), Err(CommandError::Usage { .. })));
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "mine");
 }

@@ -18,12 +18,16 @@ pub(in crate::cli) fn run(args: &ModuleNewArgs) -> Result<CommandResult, Command
         ));
     }
     let directory = args.directory.clone().unwrap_or_else(|| PathBuf::from(args.name.as_str()));
-    let count = scaffold::write(&args.name, &directory)?;
+    let count = scaffold::write(&args.name, args.language, &directory)?;
     let display_path = line(&directory.display().to_string());
     let name = &args.name;
+    let (what, source, test) = match args.language {
+        scaffold::Language::Rust => ("a crate", "src/lib.rs", "cargo test --lib"),
+        scaffold::Language::Python => ("a module", "main.py", "python3 -m unittest"),
+    };
     let text = format!(
-        "wrote a crate for `{name}` to `{display_path}`, {count} files\n\
-         next: edit `src/lib.rs` in that directory, and run there\n  cargo test --lib\n  runtime module build -o {name}.wasm\n"
+        "wrote {what} for `{name}` to `{display_path}`, {count} files\n\
+         next: edit `{source}` in that directory, and run there\n  {test}\n  runtime module build -o {name}.wasm\n"
     );
     Ok(CommandResult::remark(
         text,
