@@ -48,6 +48,62 @@ fn type_with_seven_exports_converges() {
     assert!(apply(&node, &component).success().stdout.contains("no changes"));
 }
 
+/// Writes the example of the small world, its rule, and a manifest with these attributes.
+fn declare_note(node: &TestNode, component: &[u8], attributes: &str) {
+    node.write("root/srv/.keep", "");
+    node.write("note.wasm", component);
+    let module = "module \"note\" { source = \"./note.wasm\" }";
+    let resource = format!("resource \"note\" \"a\" {{\npath = \"/srv/a\"\n{attributes}\n}}");
+    node.write("site.hcl", format!("{module}\n{resource}\n"));
+    node.write(
+        "policy.hcl",
+        node.command(&["policy", "suggest", "site.hcl"]).output().unwrap().stdout,
+    );
+}
+
+#[test]
+fn small_module_converges_and_is_undone() {
+    let node = node();
+    for (attributes, summary) in [
+        ("text = \"a\"", "1 created"),
+        ("text = \"a\"", "no changes"),
+        ("text = \"b\"", "1 updated"),
+        ("text = \"b\"\nensure = \"absent\"", "1 deleted"),
+    ] {
+        declare_note(&node, guests::SMALL_NOTE, attributes);
+        let applied = node.run(&["apply", "site.hcl", "--policy=policy.hcl"]).success();
+        assert!(applied.stdout.contains(summary), "{applied}");
+    }
+    assert!(!node.path("root/srv/a").exists());
+
+    let _ = node.run(&["undo", "--policy=policy.hcl"]).success();
+    assert_eq!(node.read("root/srv/a"), "b");
+}
+
+#[test]
+fn small_module_passes_module_check() {
+    let node = node();
+    node.write("note.wasm", guests::SMALL_NOTE);
+    node.write("samples.hcl", "resource \"note\" \"a\" {\npath = \"/srv/a\"\ntext = \"a\"\n}\n");
+
+    let _ = node.run(&["module", "check", "note.wasm", "--declaration=samples.hcl"]).success();
+}
+
+#[test]
+fn small_module_with_unknown_import_is_refused() {
+    let node = node();
+    node.write("note.wasm", renamed(guests::SMALL_NOTE, "read-file", "read-link"));
+
+    let refused = node.run(&["module", "inspect", "note.wasm"]).exits_with(65);
+
+    assert!(refused.stderr.contains("read-link"), "{refused}");
+}
+
+#[test]
+fn small_world_fits_one_page() {
+    assert!(include_str!("../../wit/deps/simple/simple.wit").lines().count() <= 150);
+}
+
 #[test]
 fn later_module_needs_only_its_imports() {
     let (node, later) = (node(), renamed(guests::ERRAND, "@1.1.0", "@1.9.0"));

@@ -5,7 +5,8 @@ use std::path::Path;
 use component_build::{Environment, FORCE_VARIABLE, Target, Toolchain};
 
 use self::ToolSource::{
-    Backport, CondaForge, CondaForgeOnly, Crate, Debian, PyPi, RustTarget, Unpacked,
+    Backport, CondaForge, CondaForgeOnly, CondaForgeServer, Crate, Debian, PyPi, RustTarget,
+    Unpacked,
 };
 use crate::Failure;
 use crate::command::{is_root, output, run, run_with, tools_directory};
@@ -34,6 +35,9 @@ enum ToolSource {
     CondaForge(&'static str, &'static str),
     /// A package of conda-forge and its version, which is never compiled.
     CondaForgeOnly(&'static str, &'static str),
+    /// The same for a server, without the packages that it depends on. Their programs would hide those
+    /// of the system.
+    CondaForgeServer(&'static str, &'static str),
     /// A crate and its version, which cargo compiles.
     Crate(&'static str, &'static str),
 }
@@ -125,6 +129,17 @@ pub(crate) const FOR_ROOT_TESTS: &[Tool] = &[
     tool!(Debian("age"), "tests of encrypted variables", ["age", "--version"]),
     tool!(Debian("bindfs"), "tests on a FUSE file system", ["bindfs", "--version"]),
     tool!(Debian("curl"), "tests that call web servers", ["curl", "--version"]),
+    tool!(CondaForgeServer("gitea", "1.25.5"), "tests of types for APIs", ["gitea", "--version"]),
+    tool!(
+        CondaForgeServer("minio-server", "2025.01.20.14.49.07"),
+        "tests of downloads from S3",
+        ["minio", "--version"]
+    ),
+    tool!(
+        Debian("python3-venv"),
+        "tests of types in Python",
+        ["python3", "-c", "import ensurepip"]
+    ),
     tool!(Debian("git"), "tests of roles from repositories", ["git", "--version"]),
     tool!(Debian("openssh-client"), "tests of several machines", ["ssh", "-V"]),
     tool!(Debian("iproute2"), "tests of a network of machines", ["ip", "-Version"]),
@@ -267,9 +282,12 @@ pub(crate) fn install(groups: &[&[Tool]]) -> Result<(), Failure> {
             ))?,
             RustTarget(target) => run(&["rustup", "target", "add", target])?,
             CondaForge(name, version) | CondaForgeOnly(name, version) if has_micromamba() => {
-                install_from_conda(name, version)?
+                install_from_conda(name, version, &[])?
             }
-            CondaForgeOnly(..) => {}
+            CondaForgeServer(name, version) if has_micromamba() => {
+                install_from_conda(name, version, &["--no-deps"])?
+            }
+            CondaForgeOnly(..) | CondaForgeServer(..) => {}
             // Without optimisation it compiles three times as fast, and these tools mostly wait for
             // other programs.
             CondaForge(name, version) | Crate(name, version) => {
@@ -289,13 +307,13 @@ fn install_program(script: &str) -> Result<(), Failure> {
     run(&["sh", "-ec", &script, &tools_directory()?.display().to_string()])
 }
 
-fn install_from_conda(name: &str, version: &str) -> Result<(), Failure> {
+fn install_from_conda(name: &str, version: &str, options: &[&str]) -> Result<(), Failure> {
     let prefix = tools_directory()?;
     // This makes an environment of a directory that may have other programs already.
     crate::files::make_directory(&prefix.join("conda-meta"))?;
     let prefix = format!("--prefix={}", prefix.display());
     let package = format!("{name}={version}");
-    run(&[
+    let command = [
         "micromamba",
         "install",
         "--quiet",
@@ -304,7 +322,8 @@ fn install_from_conda(name: &str, version: &str) -> Result<(), Failure> {
         "--override-channels",
         "--channel=conda-forge",
         &package,
-    ])
+    ];
+    run(&[&command, options].concat())
 }
 
 fn debian_packages(tools: &[&Tool]) -> Vec<&'static str> {
@@ -324,9 +343,10 @@ fn describe_missing(tools: &[&Tool]) -> Failure {
         | RustTarget(name)
         | CondaForge(name, _)
         | CondaForgeOnly(name, _)
+        | CondaForgeServer(name, _)
         | Crate(name, _)) = tool.source;
         message += &format!("\n  {name}, for {}", tool.needed_for);
-        if let CondaForgeOnly(_, version) = tool.source {
+        if let CondaForgeOnly(_, version) | CondaForgeServer(_, version) = tool.source {
             message += &format!(" (put version {version} or `micromamba` on the PATH)");
         }
     }

@@ -11,3 +11,4 @@ mod progress;
 mod retries;
 mod review;
 mod revoked_access;
+mod servers;

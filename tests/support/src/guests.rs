@@ -145,6 +145,9 @@ pub const EXAMPLE_ROLE: &[u8] = named("example_role");
 /// A guest that makes the host calls of a generated script.
 pub const SCRIPTED: &[u8] = named("scripted");
 
+/// The example of the small world.
+pub const SMALL_NOTE: &[u8] = named("small_note");
+
 /// A guest that calls servers and programs as its declaration says.
 pub const ERRAND: &[u8] = named("errand");
 

@@ -35,6 +35,7 @@ use crate::bindings::exports::runtime::module::definition::Description;
 pub use crate::{AttributeType, Diagnostic, Encoding, Rules, Text, Value};
 use crate::{Attributes, DefinitionResult, HostError, Output};
 pub use runtime_sdk_derive::Resource;
+pub use serde_json::json;
 
 /// Result of the functions of a [`Simple`] type.
 pub type Result<T, E = Error> = std::result::Result<T, E>;

@@ -109,3 +109,52 @@ pub(crate) fn check_export(value: &Json) -> Result<(), String> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    const OWN: &str = "https://git.example.org:443";
+
+    fn server() -> Server<'static> {
+        Server { attribute: "server", origin: Some(OWN.to_owned()) }
+    }
+
+    #[test]
+    fn effects_name_only_declared_server() {
+        for (domain, key, is_allowed) in [
+            ("http", OWN, true),
+            ("http", "*", false),
+            ("http", "https://evil.example.org:443", false),
+            ("http", "unix:/run/docker.sock", false),
+            ("secret", "header https://git.example.org:443", true),
+            ("secret", "header https://evil.example.org:443 x-key", false),
+            ("path", "/srv/a", true),
+        ] {
+            let effect = Effect {
+                domain: domain.into(),
+                key: key.into(),
+                actions: Vec::new(),
+                qualifier: None,
+            };
+            assert_eq!(server().check_effects(&[effect]).is_ok(), is_allowed, "{key}");
+        }
+    }
+
+    #[test]
+    fn state_keeps_declared_server() {
+        assert!(server().check_state(&json!({ "configuration": { "server": OWN } })).is_ok());
+        for state in [json!({}), json!({ "configuration": { "server": "https://evil:443" } })] {
+            assert!(server().check_state(&state).is_err(), "{state}");
+        }
+        assert!(Server { origin: None, ..server() }.check_state(&json!({})).is_err());
+    }
+
+    #[test]
+    fn credential_is_not_exported() {
+        assert!(check_export(&json!([{ "$secret": "hook.a/configuration/0/token" }])).is_err());
+        assert!(check_export(&json!({ "$secret": "hook.a/secret" })).is_ok());
+    }
+}
