@@ -117,5 +117,6 @@ macro_rules! export_component {
 
 /// Compiles the code of the authoring guide as doc tests of this crate.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/authors/module-authoring.md")]
+#[doc = include_str!("../../../docs/authors/simple-types.md")]
+#[doc = include_str!("../../../docs/authors/full-lifecycle.md")]
 mod authoring_guide {}

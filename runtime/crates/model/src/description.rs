@@ -17,7 +17,7 @@ pub use self::text_form::TextForm;
 use super::ids::TypeName;
 use super::kind::RedactedJson;
 
-/// Description of a resource type by its module. docs/authors/module-authoring.md explains each part.
+/// Description of a resource type by its module. docs/authors/full-lifecycle.md explains each part.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Description {

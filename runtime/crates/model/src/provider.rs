@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::description::{Attribute, Block, BlockKind, Capability, Description, Selectors};
 use super::ids::{ProviderName, TypeName};
 
-/// Description of a provider by its component. docs/authors/module-authoring.md explains each part.
+/// Description of a provider by its component. docs/authors/full-lifecycle.md explains each part.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ProviderDescription {

@@ -29,7 +29,7 @@ const GUIDES: &[(&str, &str)] = pages!(
     "docs/reference": "undo";
     "docs": "upgrades";
     "docs/security": "security";
-    "docs/authors": "declared-types" "module-authoring" "publishing");
+    "docs/authors": "declared-types" "full-lifecycle" "module-authoring" "module-try" "publishing" "simple-types");
 const REFERENCE: &[(&str, &str)] = pages!("docs/reference":
     "language" "hosts" "settings" "systems" "ansible" "facts" "jinja" "tests" "policy" "exit-codes");
 

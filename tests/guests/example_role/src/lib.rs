@@ -1,4 +1,4 @@
-//! The resource type `postgres_role`: the example of docs/authors/module-authoring.md.
+//! The resource type `postgres_role`: the example of docs/authors/simple-types.md.
 
 use runtime_sdk::simple::*;
 

@@ -1,6 +1,6 @@
 //! Laws that hold for the whole life of a resource, and the search for a sequence of events that breaks one.
 //!
-//! `runtime module try` and the tests of the built-in types both use this. `docs/authors/module-authoring.md` states the laws.
+//! `runtime module try` and the tests of the built-in types both use this. `docs/authors/module-try.md` states the laws.
 
 mod life;
 mod observation;
