@@ -517,6 +517,10 @@ pub(super) fn derived_edges(
                 "the order of `{prerequisite}` before `{dependent}` does not involve `{id}`"
             ));
         }
+        // A refresh can run a command or restart a service, with the rights of the dependent.
+        if derived.reason == EdgeReason::Refresh && dependent != id {
+            return Err(format!("`{id}` cannot refresh `{dependent}`: only the manifest can"));
+        }
         if prerequisite == dependent {
             return Err(format!("`{id}` is ordered before itself"));
         }
@@ -726,5 +730,22 @@ mod tests {
     fn messages_are_escaped_and_truncated() {
         assert_eq!(message("a\u{1b}[31mb"), "a\\u{1b}[31mb");
         assert_eq!(message(&"x".repeat(5_000)).len(), MAX_MESSAGE_CHARS);
+    }
+
+    #[test]
+    fn resource_derives_refresh_only_of_itself() {
+        let [own, other] = ["a.own", "exec.other"].map(|id| id.parse::<ResourceId>().unwrap());
+        let refresh = |prerequisite, dependent| {
+            let edge = orders::Edge {
+                prerequisite: resource_id(prerequisite),
+                dependent: resource_id(dependent),
+                reason: orders::EdgeReason::Refresh,
+                way_out: None,
+            };
+            derived_edges(&own, vec![edge])
+        };
+
+        assert!(refresh(&other, &own).is_ok());
+        assert!(refresh(&own, &other).is_err());
     }
 }
