@@ -269,6 +269,15 @@ impl DeclaredAttributes {
         SlotPath::attribute(&self.id, &self.declaration().path(self.part, name))
     }
 
+    /// Returns true if a host or a foreign module has had a part in the value at an attribute path.
+    pub(super) fn is_chosen_by_others(&self, path: &str) -> bool {
+        let value = path.parse::<AttributePath>().ok().and_then(|path| {
+            let part = self.declaration().part(&path)?;
+            self.for_part(part).value(path.name.as_deref()?).ok()?
+        });
+        value.is_some_and(|(value, _)| value.marks().taint() == Taint::Host)
+    }
+
     /// Returns the value at an attribute path.
     pub(super) fn read_path(&self, path: &str) -> Result<Option<Json>, ParameterError> {
         let path: AttributePath = path.parse().map_err(|_| ParameterError::Unknown)?;

@@ -226,8 +226,11 @@ impl<'c> Compilation<'c> {
         kind: &str,
         source: &str,
     ) -> Result<(), NotCompiled> {
-        let declared = self.attributes.read_path(&self.path(&request.attribute));
-        if matches!(declared, Ok(Some(Json::String(declared))) if declared == source) {
+        let path = self.path(&request.attribute);
+        let declared = self.attributes.read_path(&path);
+        if matches!(declared, Ok(Some(Json::String(declared))) if declared == source)
+            && !self.attributes.is_chosen_by_others(&path)
+        {
             return Ok(());
         }
         let source = host_access::text::escape(&host_access::text::truncate(source, 200));

@@ -5,9 +5,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use runtime_engine::{DefinitionError, Module, Parameters};
-use runtime_language::value::Marks;
+use runtime_language::value::{Marks, Taint};
 use runtime_model::description::Output;
 use runtime_model::ids::ResourceId;
+use serde_json::Value as Json;
 
 use super::Compiler;
 use super::attributes::DeclaredAttributes;
@@ -59,6 +60,17 @@ impl Exports for ExportScope {
                 Ok(ExportedValue::Deferred(marks))
             }
             Ok(json) => {
+                // Like a host, a foreign module could lie, to select a file, a URL or a secret.
+                let is_declared =
+                    || attributes.read(canonical).is_ok_and(|it| it.as_ref() == Some(&json));
+                if !module.is_builtin()
+                    && canonical != "ensure"
+                    && has_text(&json)
+                    && !is_declared()
+                {
+                    marks.join(&Marks::tainted(Taint::Host));
+                }
+
                 let value = attributes
                     .reveal(&json)
                     .map_err(|error| export_error(resource, canonical, &error))?;
@@ -67,6 +79,10 @@ impl Exports for ExportScope {
             Err(error) => Err(export_error(resource, canonical, &error)),
         }
     }
+}
+
+fn has_text(value: &Json) -> bool {
+    value.is_string() || value.is_array() || value.is_object()
 }
 
 fn export_error(
