@@ -6,6 +6,7 @@ use host_functions::bindings::runtime::host::results::Diagnostic;
 use host_functions::bindings::runtime::host::types::{Text, TextPart};
 use host_functions::contract::Extensible as _;
 use runtime_model::asset::AssetRef;
+use runtime_model::attribute_path::AttributePath;
 use runtime_model::canonical;
 use runtime_model::canonical::{CanonicalJson, CanonicalJsonError};
 use runtime_model::catalog::{
@@ -44,6 +45,9 @@ const MAX_MESSAGE_CHARS: usize = 1_024;
 
 /// Maximum number of items in a list from a guest.
 const MAX_LIST_ITEMS: usize = 1_024;
+
+/// Maximum number of assets with the content of one attribute.
+const MAX_ASSETS_OF_ATTRIBUTE: usize = 2;
 
 /// Maximum number of errors or warnings about one declaration. Further ones are dropped.
 const MAX_DIAGNOSTICS: usize = 16;
@@ -265,12 +269,35 @@ pub(super) fn asset_requests(from: Vec<wit::AssetRequest>) -> Result<Vec<AssetRe
     check_count("assets", from.len())?;
     check_names("the slot of an asset", from.iter().map(|asset| &asset.slot))?;
     let assets = from.into_iter().map(asset_request).collect::<Result<Vec<_>, _>>()?;
+    check_repetitions(&assets)?;
+
     let mut slots: Vec<&str> = assets.iter().map(|asset| asset.slot.as_str()).collect();
     slots.sort_unstable();
     if slots.windows(2).any(|pair| pair[0] == pair[1]) {
         return Err("two assets have the same slot".into());
     }
     Ok(assets)
+}
+
+/// Fails if small requests would make the host copy or read one attribute's content many times.
+fn check_repetitions(assets: &[AssetRequest]) -> Result<(), String> {
+    let mut counts = std::collections::BTreeMap::new();
+    for asset in assets {
+        let path = match &asset.source {
+            RequestedContent::Inline(_) => continue,
+            RequestedContent::Parameter(path) => path,
+            RequestedContent::Local(_) | RequestedContent::Url(_) => &asset.attribute,
+        };
+
+        let count = counts.entry(path.parse::<AttributePath>().ok()).or_insert(0);
+        *count += 1;
+        if *count > MAX_ASSETS_OF_ATTRIBUTE {
+            return Err(format!(
+                "more than {MAX_ASSETS_OF_ATTRIBUTE} assets come from one attribute"
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn asset_request(from: wit::AssetRequest) -> Result<AssetRequest, String> {
@@ -747,5 +774,19 @@ mod tests {
 
         assert!(refresh(&other, &own).is_ok());
         assert!(refresh(&own, &other).is_err());
+    }
+
+    #[test]
+    fn attribute_gives_few_assets() {
+        let request = |number: usize| wit::AssetRequest {
+            slot: number.to_string(),
+            source: wit::AssetSource::Parameter("content".into()),
+            checksum: None,
+            checksum_error: None,
+            attribute: format!("other{number}"),
+        };
+
+        assert!(asset_requests((0..2).map(request).collect()).is_ok());
+        assert!(asset_requests((0..3).map(request).collect()).is_err());
     }
 }

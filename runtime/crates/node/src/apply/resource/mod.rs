@@ -656,11 +656,14 @@ impl<'a> ResourceTurn<'a> {
 
         let with_diff = self.run.mode == RunMode::Noop || needed.action != Action::Create;
         let last_state = self.recorded().map_or("", |last| last.inputs.text());
-        self.report.changes = needed
-            .changes
-            .iter()
-            .map(|change| to_report_change(change, with_diff, last_state, attempt))
-            .collect();
+        let is_builtin = self.resolved.permissions().grant.builtin;
+        let mut diffs = 0;
+        let reported = needed.changes.iter().map(|change| {
+            diffs += usize::from(change.content.is_some());
+            let with_diff = with_diff && (is_builtin || diffs <= MAX_FOREIGN_DIFFS);
+            to_report_change(change, with_diff, last_state, attempt)
+        });
+        self.report.changes = reported.collect();
 
         self.written_files = needed
             .changes
@@ -780,6 +783,9 @@ impl<'a> ResourceTurn<'a> {
         verdict::of_denial(self.module(), phase, &denials::attempt_activity(attempt))
     }
 }
+
+/// Maximum number of diffs for one resource of a foreign type. A small answer can name a large content many times.
+const MAX_FOREIGN_DIFFS: usize = 8;
 
 /// Converts a change for the report. If `with_diff` is set, includes the text difference of its
 /// content.
