@@ -28,6 +28,7 @@ mod definition;
 mod error;
 mod fault;
 mod footprint;
+mod foreign_types;
 mod instance;
 mod interfaces;
 #[cfg(target_os = "linux")]

@@ -21,7 +21,7 @@ use super::worker::protocol::Export;
 use super::worker::protocol::exports::{
     content, definition, exports, orders, records, removal, test_view,
 };
-use super::{convert, registration, server};
+use super::{convert, foreign_types, registration, server};
 
 pub type Module = Component<ResourceTypeWorld>;
 
@@ -45,7 +45,18 @@ impl ComponentWorld for ResourceTypeWorld {
     fn describe(
         session: &mut Session<Self>,
     ) -> Result<Result<Description, String>, GuestCallError> {
-        let described = convert::description(session.call(definition::DESCRIBE, ())?);
+        let mut answer = session.call(definition::DESCRIBE, ())?;
+        if !session.component.is_builtin() {
+            let in_blocks = answer.blocks.iter_mut().flat_map(|block| &mut block.attributes);
+            let attributes =
+                answer.attributes.iter_mut().chain(in_blocks).map(|it| &mut it.type_json);
+            let outputs = answer.outputs.iter_mut().map(|output| &mut output.type_json);
+            if let Err(reason) = foreign_types::simplify(attributes.chain(outputs)) {
+                return Ok(Err(reason));
+            }
+        }
+
+        let described = convert::description(answer);
         Ok(described.and_then(|description| {
             registration::check(&description)?;
             if description.selectors.stable_id.is_some() && session.lacks_read() {

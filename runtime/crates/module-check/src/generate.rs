@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use runtime_model::description::{Attribute, Block, BlockKind, Description};
+use runtime_model::description::{Attribute, Block, BlockKind, CONFIGURATION_BLOCK, Description};
 use serde_json::Value as Json;
 
 use super::sample::{Sample, SampleBlock};
@@ -28,7 +28,7 @@ pub(super) fn bases(description: &Description) -> Vec<Sample> {
 /// Returns a declaration with the required parts only. `guess` selects among the values of each
 /// attribute.
 fn base(description: &Description, guess: usize) -> Sample {
-    Sample {
+    let mut sample = Sample {
         type_name: description.type_name.clone(),
         name: "made".to_owned(),
         is_authored: false,
@@ -39,7 +39,13 @@ fn base(description: &Description, guess: usize) -> Sample {
             .filter(|block| block.required)
             .map(|block| minimal_block(block, guess))
             .collect(),
+    };
+
+    let configuration = sample.blocks.iter_mut().find(|block| block.name == CONFIGURATION_BLOCK);
+    if let Some((block, name)) = configuration.zip(description.server.as_deref()) {
+        block.attributes.insert(name.to_owned(), "https://sample.example".into());
     }
+    sample
 }
 
 fn required_attributes(attributes: &[Attribute], guess: usize) -> BTreeMap<String, Json> {

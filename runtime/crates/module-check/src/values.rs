@@ -14,7 +14,7 @@ pub(super) const UNKNOWN_NAME: &str = "no_such_name";
 const MARKED_NUMBER: i64 = 862_531_947;
 
 /// Returns values that a type accepts, the most plausible first. Patterns cannot be guessed, so a
-/// path, a word and a server represent all text.
+/// path and a word represent all text.
 pub(super) fn plausible(ty: &AttributeType) -> Vec<Json> {
     values_from(ty, &[json!("/srv/sample"), json!("sample")], &[json!(1)])
 }
@@ -45,10 +45,7 @@ fn values_from(ty: &AttributeType, texts: &[Json], numbers: &[Json]) -> Vec<Json
         AttributeType::Union(members) => {
             members.iter().flat_map(|member| values_from(member, texts, numbers)).collect()
         }
-        AttributeType::Text(_) => {
-            let server = json!("https://sample.example");
-            texts.iter().chain([&server]).filter(|text| ty.accepts(text)).cloned().collect()
-        }
+        AttributeType::Text(_) => texts.iter().filter(|text| ty.accepts(text)).cloned().collect(),
         AttributeType::Enum(words) => words.iter().map(|word| json!(word)).collect(),
     }
 }

@@ -43,7 +43,11 @@ impl ComponentWorld for ProviderWorld {
     fn describe(
         session: &mut Session<Self>,
     ) -> Result<Result<ProviderDescription, String>, GuestCallError> {
-        Ok(convert::description(session.call(definition::DESCRIBE, ())?))
+        let mut answer = session.call(definition::DESCRIBE, ())?;
+        let types = answer.options.iter_mut().map(|option| &mut option.type_json);
+        let is_foreign = !session.component.is_builtin();
+        let simplified = crate::foreign_types::simplify(types.filter(|_| is_foreign));
+        Ok(simplified.and_then(|()| convert::description(answer)))
     }
 }
 
