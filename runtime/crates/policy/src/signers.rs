@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use host_access::text::escape;
 use runtime_language::literal::quoted;
-use runtime_model::catalog::Catalog;
+use runtime_model::catalog::{Catalog, Resource};
 use runtime_model::description::Capability;
 use runtime_model::digest::ComponentDigest;
+use runtime_model::expression::ExpressionKind;
 use runtime_model::ids::{OwnerName, TypeName};
 use runtime_signing::PublicKey;
 
@@ -102,7 +103,9 @@ impl Policy {
     /// All manifests share the rules of the built-in types. So one manifest can mount or prepare the path to which
     /// another later writes a secret.
     pub fn shared_rules_refusal(&self, catalog: &Catalog) -> Option<Refusal> {
-        let has_secrets = !catalog.secrets.is_empty() || !catalog.node_secrets.is_empty();
+        let has_secrets = !catalog.secrets.is_empty()
+            || !catalog.node_secrets.is_empty()
+            || catalog.resources.iter().any(reads_sensitive_output);
         has_secrets.then(|| self.refusal_of_secrets(&catalog.owner))?
     }
 
@@ -131,7 +134,9 @@ impl Policy {
             let module = self.identity_in_rule(&rule.name, rule.digest, rule.signer.as_deref());
             self.grant(&module).is_ok_and(|(grant, _)| Reach::in_policy(self, &grant).is_root())
         };
-        self.unrestricted_builtins.as_ref().is_none_or(|names| !names.is_empty())
+        self.unrestricted_builtins
+            .as_ref()
+            .is_none_or(|names| names.iter().any(|name| !self.deny.modules.contains_key(name)))
             || self.health.as_ref().is_some_and(|commands| !commands.is_empty())
             || self.modules.iter().any(is_root)
     }
@@ -248,6 +253,18 @@ fn explain_signer(name: &str, rule: &SignerRule) -> String {
         rule.key,
         modules.into_iter().chain(owners).chain(secrets).chain(keys).collect::<String>()
     )
+}
+
+/// Returns true if the node computes a sensitive value for the resource, as from the output of a query.
+fn reads_sensitive_output(resource: &Resource) -> bool {
+    let mut is_sensitive = false;
+    for (_, expression) in resource.deferred() {
+        expression.walk(&mut |part| {
+            is_sensitive |=
+                matches!(&part.kind, ExpressionKind::Call { name, .. } if name == "sensitive");
+        });
+    }
+    is_sensitive
 }
 
 #[cfg(test)]
