@@ -79,8 +79,15 @@ impl ComponentOutline {
                 .collect()
         };
 
-        let imports =
-            ty.imports(engine).map(|(name, import)| (name.to_owned(), functions(import.ty)));
+        // Toolchains leave imports behind that have only types. They give a module nothing.
+        let is_leftover = |name: &str, import: &ComponentItem| {
+            let ComponentItem::ComponentInstance(instance) = import else { return false };
+            !name.starts_with("runtime:")
+                && instance.exports(engine).all(|(_, it)| matches!(it.ty, ComponentItem::Type(_)))
+        };
+
+        let imports = ty.imports(engine).filter(|(name, import)| !is_leftover(name, &import.ty));
+        let imports = imports.map(|(name, import)| (name.to_owned(), functions(import.ty)));
         let exports = ty.exports(engine).map(|(name, _)| name.to_owned());
         Self { imports: imports.collect(), exports: exports.collect() }
     }
