@@ -1,7 +1,7 @@
 //! Host functions of `http`. No trace repeats them.
 
 use host_access::objects::http::overrides_method;
-use host_access::{HttpTarget, NodePath};
+use host_access::{HttpTarget, NodePath, is_configuration_slot};
 use host_base::error::HostCallError;
 use ureq::http::HeaderName;
 
@@ -40,7 +40,7 @@ const RESERVED_HEADERS: [&str; 18] = [
 
 impl wit::Host for HostContext {
     fn read(&mut self, request: wit::Request) -> Result<wit::Response, HostCallError> {
-        let request = HttpRequest::try_from(request)?;
+        let request = self.http_request(request)?;
         let access = requests::read(&request);
         self.authorize(&access)?;
         let agent = self.http_agent(&access, "read", &request)?;
@@ -48,13 +48,35 @@ impl wit::Host for HostContext {
     }
 
     fn change(&mut self, request: wit::Request) -> Result<wit::Response, HostCallError> {
-        let request = HttpRequest::try_from(request)?;
+        let request = self.http_request(request)?;
         let access = requests::change(&request);
         self.authorize(&access)?;
         let agent = self.http_agent(&access, "change", &request)?;
         self.record_action(UndoAction::has_sent(&access.subject))?;
         self.mark_change();
         self.send(&agent, &request)
+    }
+}
+
+impl HostContext {
+    /// Converts the request of a guest. Fails if it puts a credential where a server might repeat a part of it.
+    pub(super) fn http_request(&self, from: wit::Request) -> Result<HttpRequest, HostCallError> {
+        let request = HttpRequest::try_from(from)?;
+        if !self.permissions().has_server {
+            return Ok(request);
+        }
+
+        // A server joins the headers with one name, which would pad the credential too.
+        let dashed = |name: &HeaderName| name.as_str().replace(['_', '.'], "-");
+        for (name, value) in &request.headers {
+            let count = request.headers.iter().filter(|(it, _)| dashed(it) == dashed(name)).count();
+            if value.slots().any(is_configuration_slot) && (count > 1 || !value.is_credential()) {
+                return Err(HostCallError::invalid(
+                    "a credential must be alone in its header, after at most a word such as `Bearer`",
+                ));
+            }
+        }
+        Ok(request)
     }
 }
 

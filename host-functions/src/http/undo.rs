@@ -34,7 +34,7 @@ impl HostContext {
         &mut self,
         request: wit::Request,
     ) -> Result<Option<RecordedRequest>, HostCallError> {
-        let request = HttpRequest::try_from(request)?;
+        let request = self.http_request(request)?;
         if !self.authorization().permits(&requests::change(&request)) {
             return Ok(None);
         }

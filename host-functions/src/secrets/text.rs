@@ -18,6 +18,12 @@ const MAX_PARTS: usize = 256;
 /// Maximum length of the text before a sensitive value that is encoded with it.
 const MAX_PREFIX_BYTES: usize = 256;
 
+/// Maximum length of the text before a credential.
+const MAX_SCHEME_BYTES: usize = 24;
+
+/// Maximum length of the user in basic authentication with a credential.
+const MAX_USER_BYTES: usize = 64;
+
 /// Bytes that have a meaning in some part of a URL.
 const URL_RESERVED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -63,6 +69,19 @@ impl GuestText {
             prefix: String::new(),
         };
         Self::Sensitive(vec![(String::new(), part)], String::new())
+    }
+
+    /// Returns true for one secret after at most a word such as `Bearer`, or in basic authentication.
+    /// With a longer text before it, a server could cut the secret off, and repeat the rest unnoticed.
+    pub(crate) fn is_credential(&self) -> bool {
+        let Self::Sensitive(parts, _) = self else { return false };
+        let [(before, SecretPart { encoding, prefix, .. })] = &parts[..] else { return false };
+        let is_usual = match encoding {
+            SecretEncoding::Raw => prefix.is_empty(),
+            SecretEncoding::Base64 => prefix.ends_with(':') && prefix.len() <= MAX_USER_BYTES,
+            _ => false,
+        };
+        is_usual && before.len() <= MAX_SCHEME_BYTES
     }
 
     /// Returns the text, or `None` if a part is sensitive.
@@ -222,6 +241,25 @@ impl HostContext {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn credential_has_no_padding() {
+        let part = |before: &str, encoding, prefix: &str| {
+            (before.to_owned(), SecretPart { slot: "a".into(), encoding, prefix: prefix.into() })
+        };
+        let bearer = part("Bearer ", SecretEncoding::Raw, "");
+        for (parts, expected) in [
+            (vec![bearer.clone()], true),
+            (vec![part("Basic ", SecretEncoding::Base64, "ann:")], true),
+            (vec![part(&"A".repeat(200), SecretEncoding::Raw, "")], false),
+            (vec![part("Basic ", SecretEncoding::Base64, "ann")], false),
+            (vec![part("", SecretEncoding::Raw, "AAAA")], false),
+            (vec![bearer.clone(), bearer], false),
+        ] {
+            let text = GuestText::Sensitive(parts, String::new());
+            assert_eq!(text.is_credential(), expected, "{text:?}");
+        }
+    }
 
     #[test]
     fn encodings_quote_their_special_characters() {

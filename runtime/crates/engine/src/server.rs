@@ -29,6 +29,18 @@ pub(crate) fn check_description(description: &Description) -> Result<(), String>
     if !attribute.is_some_and(|attribute| attribute.identity && attribute.required) {
         return Err("the server must be a required identity attribute of `configuration`".into());
     }
+    // Servers repeat other headers, such as `X-Request-Id`, in their answers.
+    let names =
+        description.capabilities.iter().filter_map(|it| it.action.strip_prefix(HEADER_OF_SERVER));
+    for name in names.map(|name| name.trim().to_ascii_lowercase()) {
+        if !name.is_empty()
+            && !["authorization", "token", "key"].iter().any(|it| name.ends_with(it))
+        {
+            return Err(
+                "the header of a token must be `Authorization`, or end in `Token` or `Key`".into(),
+            );
+        }
+    }
     if description.has_providers {
         return Err("a type with a server cannot have providers".into());
     }
