@@ -214,6 +214,13 @@ impl ResourceTurn<'_> {
 
     /// Returns the object that matches the state of `intended`, if there is one.
     async fn check_intended(&self, intended: &ResourceRecord) -> Option<InSyncReading> {
+        // No record says which credentials that server has had.
+        if self.has_other_location(intended)
+            && self.resolved.secrets.iter().any(is_configuration_slot)
+        {
+            return None;
+        }
+
         let removal = if intended.inputs != self.resolved.desired_with_provider {
             self.resolved.removal(intended).ok()
         } else {
@@ -240,6 +247,12 @@ impl ResourceTurn<'_> {
         if !self.resolved.secrets.iter().any(is_configuration_slot) {
             return false;
         }
+        self.has_other_location(recorded)
+            && recorded.secrets != self.run.fingerprints.of(self.resolved)
+    }
+
+    /// Returns true if the block `configuration` of a record names another place than that of today.
+    fn has_other_location(&self, recorded: &ResourceRecord) -> bool {
         let last = self.recorded_desired_state(recorded).json();
         let desired = self.resolved.desired.json();
         let description = self.resolved.module().description();
@@ -249,7 +262,6 @@ impl ResourceTurn<'_> {
             .map(|attribute| &attribute.name)
             .filter(|name| description.is_location_attribute(name));
         locating.any(|name| last[CONFIGURATION_BLOCK][name] != desired[CONFIGURATION_BLOCK][name])
-            && recorded.secrets != self.run.fingerprints.of(self.resolved)
     }
 
     pub(super) fn with_current_credentials(&self, recorded: CanonicalJson) -> CanonicalJson {
