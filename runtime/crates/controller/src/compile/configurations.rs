@@ -17,7 +17,7 @@ use super::exports::ExportScope;
 use crate::manifest::ManifestBlock;
 
 impl Compiler {
-    /// Returns the values of each block that has a sensitive one, and no resource of its type.
+    /// Returns the values of each block that has no resource of its type.
     pub(super) fn configurations_without_resources(self: &Arc<Self>) -> BTreeMap<TypeName, Json> {
         let manifest = self.manifest();
         let mut configurations = BTreeMap::new();
@@ -58,8 +58,8 @@ impl Compiler {
         configurations
     }
 
-    /// Returns the values of a block, and adds its sensitive ones to the secrets. `None` if it has no
-    /// such value, or one that only the node knows. The node then uses what it has recorded.
+    /// Returns the values of a block, and adds its sensitive ones to the secrets. It leaves out what
+    /// only the node knows, for which the node uses what it has recorded.
     fn credentials(
         self: &Arc<Self>,
         description: &Description,
@@ -81,7 +81,10 @@ impl Compiler {
 
             let value =
                 self.evaluation.value(&written.value, &ExportScope(Arc::clone(self))).ok()?;
-            let mut json = value.json()?;
+            let Some(mut json) = value.json() else {
+                values.remove(&attribute.name);
+                continue;
+            };
             if !json.is_null() && (attribute.sensitive || value.marks().is_sensitive()) {
                 let id = configuration_id(&description.type_name);
                 let slot: SecretSlot = id.configuration_slot(&attribute.name)?;
@@ -94,8 +97,8 @@ impl Compiler {
         }
 
         values.retain(|_, value| !value.is_null());
-        let has_credentials = !secrets.is_empty();
+        let is_needed = !secrets.is_empty() || description.server.is_some();
         self.secrets().extend(secrets);
-        has_credentials.then(|| values.into())
+        is_needed.then(|| values.into())
     }
 }

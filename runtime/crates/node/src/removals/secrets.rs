@@ -2,9 +2,8 @@
 
 use std::path::Path;
 
-use host_access::SECRET;
+use host_access::{SECRET, is_configuration_slot};
 use runtime_engine::canonical_json;
-use runtime_engine::declaration::deletion::with_credentials;
 use runtime_model::catalog::Resource;
 use runtime_model::description::{CONFIGURATION_BLOCK, Description};
 use runtime_model::ids::{ResourceId, SecretSlot};
@@ -36,7 +35,7 @@ impl SecretSources<'_> {
         admitted: &AdmittedBundle,
     ) -> Option<ResourceRecord> {
         let mut current = admitted.catalog.configurations.get(&id.type_name)?.clone();
-        let inputs = recorded.inputs.json();
+        let mut inputs = recorded.inputs.json();
         for attribute in description.attributes_of(Some(CONFIGURATION_BLOCK)) {
             let name = &attribute.name;
             if description.is_location_attribute(name)
@@ -56,17 +55,21 @@ impl SecretSources<'_> {
             *value = placeholder(&own);
         }
 
-        recorded.inputs = canonical_json(&with_credentials(inputs, &current, description)).ok()?;
+        inputs.get_mut(CONFIGURATION_BLOCK)?.as_object_mut()?.append(current.as_object_mut()?);
+        recorded.inputs = canonical_json(&inputs).ok()?;
         Some(recorded)
     }
 
     /// Gives the run the values of the secrets that `deletion` has, and returns the slots that stay empty.
+    ///
+    /// With `may_be_for_other_server`, it reads no credential from the node, where a name can have a new value.
     pub(super) fn restore(
         &self,
         deletion: &Resource,
         recorded: &ResourceRecord,
         admitted: &AdmittedBundle,
         policy: &Policy,
+        may_be_for_other_server: bool,
     ) -> Vec<String> {
         let desired = deletion.state.desired().map_or("", |desired| desired.text());
         let owner = &admitted.catalog.owner;
@@ -80,6 +83,11 @@ impl SecretSources<'_> {
             .filter(|(slot, _)| desired.contains(slot.as_str()))
         {
             let found = match origin {
+                SecretOrigin::Node(_)
+                    if may_be_for_other_server && is_configuration_slot(slot.as_str()) =>
+                {
+                    None
+                }
                 SecretOrigin::Node(name) => {
                     let reader = with_effects_of_slot(deletion, slot);
                     policy.secret_limit(name, owner, bundle, &reader).and_then(|limit| {
