@@ -302,7 +302,7 @@ impl Undo {
     /// Keeps each object that only its module can read, unless `has_drifted` answers `Some(false)` for its resource.
     pub fn keep_drifted_objects(
         &mut self,
-        has_drifted: impl Fn(&str, &super::DeclaredState) -> Option<bool>,
+        has_drifted: impl Fn(&str, Option<&super::DeclaredState>) -> Option<bool>,
     ) {
         let mut answers = BTreeMap::new();
         for step in self.steps.iter_mut().filter(|step| step.is_change()) {
@@ -318,7 +318,7 @@ impl Undo {
             if !needs_module {
                 continue;
             }
-            let ask = || has_drifted(resource, self.log.declared.get(resource)?);
+            let ask = || has_drifted(resource, self.log.declared.get(resource));
             let reason = match answers.entry(resource).or_insert_with(ask) {
                 Some(false) => continue,
                 Some(true) => CHANGED_SINCE,

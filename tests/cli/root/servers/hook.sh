@@ -55,6 +55,13 @@ scenario() {
     exits 0 undo; [ "$(hooks)" = "$others gitea:False" ]
     exits 0 apply; [ "$(hooks)" = "$others" ]
 
+    # The rollback of a failed run compares the id, and deletes what the run has created.
+    hook gitea true
+    printf '%s\n' 'resource "gitea_hook" "b" {' 'repository = "ops/app"' 'url = "https://b"' 'kind = "none"' \
+        'active = true' 'meta { require = [gitea_hook.a] }' '}' >> site.hcl
+    apply --undo-on-failure || true
+    [ "$(hooks)" = "$others" ]
+
     # No undo deletes the hook that somebody has put in its place.
     hook gitea true
     exits 0 apply

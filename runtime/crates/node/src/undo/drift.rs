@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use host_functions::HostContext;
-use host_functions::undo::DeclaredState;
+use host_functions::undo::{DeclaredState, Undo};
 use runtime_engine::{Attempt, CheckResult, InSyncReading, LifecycleContext, on_large_stack};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::ids::ResourceId;
@@ -17,6 +17,24 @@ use crate::admission::AdmittedModule;
 use crate::context::RunContext;
 use crate::removals::stored_modules;
 use crate::resolve::permissions;
+
+/// Has `undo` keep each object that differs from what the run has left.
+pub(super) fn keep_changed_objects(undo: &mut Undo, context: &RunContext, state_dir: &Path) {
+    undo.keep_drifted_objects(|resource, declared| {
+        ChangedObject::load(context, state_dir, resource, declared?)?.has_drifted()
+    });
+}
+
+/// Has `undo` keep only the objects that somebody has put in the place of those of the run.
+pub(super) fn keep_other_objects(undo: &mut Undo, context: &RunContext, state_dir: &Path) {
+    undo.keep_drifted_objects(|resource, declared| {
+        let Some(declared) = declared else { return Some(false) };
+        match ChangedObject::load(context, state_dir, resource, declared) {
+            Some(object) => object.is_displaced(),
+            None => declared.stable_id.is_none().then_some(false),
+        }
+    });
+}
 
 /// An object that a run has changed, with the module that has changed it.
 pub(super) struct ChangedObject<'c> {
@@ -46,7 +64,7 @@ impl<'c> ChangedObject<'c> {
 
     /// Returns true if the object differs from what the run has left, or another one has its name.
     /// `None` if the module cannot tell, for example because it needs a secret that the log does not have.
-    pub(super) fn has_drifted(&self) -> Option<bool> {
+    fn has_drifted(&self) -> Option<bool> {
         let desired = CanonicalJson::from_canonical(self.declared.desired.as_str());
         match self.check(&desired)? {
             CheckResult::InSync(InSyncReading { outputs, .. }) => {
@@ -56,6 +74,23 @@ impl<'c> ChangedObject<'c> {
             CheckResult::NeedsApply(_) => Some(true),
             CheckResult::Skipped(_) | CheckResult::CannotPlan(_) => None,
         }
+    }
+
+    /// Returns true if an object with another stable id has its name. `None` if the module cannot tell.
+    fn is_displaced(&self) -> Option<bool> {
+        if self.admitted.module.description().selectors.stable_id.is_none() {
+            return Some(false);
+        }
+
+        let found =
+            match self.check(&CanonicalJson::from_canonical(self.declared.desired.as_str()))? {
+                CheckResult::InSync(reading) => {
+                    self.stable_id_in(reading.outputs.as_ref()).map(str::to_owned)
+                }
+                CheckResult::NeedsApply(needed) => needed.stable_id,
+                CheckResult::Skipped(_) | CheckResult::CannotPlan(_) => return None,
+            };
+        Some(found.is_some() && found != self.declared.stable_id)
     }
 
     /// Returns the outputs of the object, if the undo has created it again as `restored` describes it.

@@ -188,16 +188,13 @@ impl Work for Undoing<'_> {
         let mut undo = self.selection.plan(session.state.view(), &session.context, pass)?;
 
         // A killed undo has itself changed the objects. And nobody has had the time to edit what a run rolls back at once.
-        // After a lock-out, a module that hangs in this comparison would keep the operator out.
-        if self.selection.interrupted.is_none()
-            && self.selection.newer.is_some()
-            && self.selection.cause != UndoCause::LockOut
-        {
-            undo.keep_drifted_objects(|resource, declared| {
-                let state_dir = &session.request.state_dir;
-                drift::ChangedObject::load(&session.context, state_dir, resource, declared)?
-                    .has_drifted()
-            });
+        // After a lock-out, a module that hangs in this comparison would keep the operator out, so it waits for the login.
+        let state_dir = &session.request.state_dir;
+        let is_later = self.selection.interrupted.is_none() && self.selection.newer.is_some();
+        match self.selection.cause {
+            UndoCause::LockOut => {}
+            _ if is_later => drift::keep_changed_objects(&mut undo, &session.context, state_dir),
+            _ => drift::keep_other_objects(&mut undo, &session.context, state_dir),
         }
 
         Ok(PreparedUndo { undo, key })
@@ -270,7 +267,9 @@ impl Work for Undoing<'_> {
             recorder.open_now().map_err(failed("write", &log_directory))?;
             undo.apply();
             if selection.cause == UndoCause::LockOut {
-                let rest = selection.plan(store.view(), &session.context, UndoPass::AfterLogin)?;
+                let mut rest =
+                    selection.plan(store.view(), &session.context, UndoPass::AfterLogin)?;
+                drift::keep_other_objects(&mut rest, &session.context, &session.request.state_dir);
                 let login = std::mem::replace(&mut undo, rest);
                 undo.apply();
                 has_lacked_space.set(login.has_lacked_space || undo.has_lacked_space);
