@@ -595,14 +595,7 @@ pub(super) fn description(mut from: wit::Description) -> Result<Description, Str
         outputs: from.outputs.into_iter().map(output).collect::<Result<_, _>>()?,
         ensure: from.ensure.map(ensure).transpose()?,
         capabilities: from.capabilities.into_iter().map(capability).collect::<Result<_, _>>()?,
-        selectors: Selectors {
-            equality: from.selectors.equality,
-            replace: from.selectors.replace,
-            replace_when: from.selectors.replace_when,
-            configuration: from.selectors.configuration,
-            drift: from.selectors.drift,
-            stable_id: from.selectors.stable_id,
-        },
+        selectors: selectors(from.selectors)?,
         has_providers: from.has_providers,
         holds_data: from.holds_data,
         rights: rights(&from.more)?.into(),
@@ -720,6 +713,16 @@ fn program_request(action: &str, from: wit::Command) -> Result<ProgramRequest, S
     })
 }
 
+fn selectors(from: wit::RecordSelectors) -> Result<Selectors, String> {
+    let wit::RecordSelectors { equality, replace, replace_when, configuration, drift, stable_id } =
+        from;
+    for list in [&equality, &replace, &replace_when, &configuration, &drift] {
+        check_count("selectors", list.len())?;
+    }
+
+    Ok(Selectors { equality, replace, replace_when, configuration, drift, stable_id })
+}
+
 pub(super) fn check_count(what: &str, count: usize) -> Result<(), String> {
     if count > MAX_LIST_ITEMS {
         Err(format!("{count} {what} exceed the limit of {MAX_LIST_ITEMS}"))
@@ -774,6 +777,21 @@ mod tests {
 
         assert!(refresh(&other, &own).is_ok());
         assert!(refresh(&own, &other).is_err());
+    }
+
+    #[test]
+    fn selector_lists_are_limited() {
+        let with_length = |length: usize| wit::RecordSelectors {
+            equality: vec!["name".into(); length],
+            replace: Vec::new(),
+            replace_when: Vec::new(),
+            configuration: Vec::new(),
+            drift: Vec::new(),
+            stable_id: None,
+        };
+
+        assert!(selectors(with_length(MAX_LIST_ITEMS)).is_ok());
+        assert!(selectors(with_length(MAX_LIST_ITEMS + 1)).is_err());
     }
 
     #[test]
