@@ -276,6 +276,8 @@ impl HostContext {
     /// Adds the denials, changes and messages of the provider's own calls to this attempt.
     pub(crate) fn merge_provider_log(&mut self, own: &mut HostContext) {
         self.may_have_changed |= own.may_have_changed;
+        // The provider's answer can hold what it has read.
+        self.has_read_secret |= own.has_read_secret;
         self.still_at_work = self.still_at_work.take().or(own.still_at_work.take());
         self.missing_answer = self.missing_answer.take().or(own.missing_answer.take());
         self.omitted_denials += std::mem::take(&mut own.omitted_denials);
