@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 const CORE: [&str; 5] =
     ["controller/src/compile", "engine/src", "model/src", "node/src", "rehearsal/src"];
 
-/// Keys of JSON that is no desired state: the output of goss, and facts.
+/// Keys of JSON that is no desired state: the output of goss, facts, and the types of a schema.
 const OF_OTHER_DOCUMENTS: [&str; 6] = ["text", "summary", "network", "interfaces", "ipv4", "ipv6"];
 
 fn sources(directory: &Path) -> Vec<PathBuf> {
