@@ -29,10 +29,6 @@ use crate::shared::trace::Tracer;
 /// Maximum number of handles that a guest may hold at once.
 pub const MAX_HANDLES: usize = 1_000;
 
-/// Maximum number of denials stored per attempt, not counting the first denied change. Further
-/// denials are only counted.
-pub const MAX_DENIALS: usize = 100;
-
 /// Gives host functions access to the context of the calling attempt. The engine implements it for
 /// the data in the attempt's wasmtime store.
 pub trait HostView {
@@ -59,8 +55,8 @@ pub struct HostContext {
     pub(crate) foreign_module: Option<String>,
     pub(crate) table: ResourceTable,
     pub(crate) log: LogBook,
-    denials: Vec<Denial>,
-    omitted_denials: u64,
+    /// The only denial that a report shows. A guest could fill the memory with the arguments of many.
+    denial: Option<Denial>,
     may_have_changed: bool,
     still_at_work: Option<String>,
     /// Number of calls that may have changed the node.
@@ -136,8 +132,7 @@ impl HostContext {
             deadline,
             table,
             log: LogBook::default(),
-            denials: Vec::new(),
-            omitted_denials: 0,
+            denial: None,
             may_have_changed: false,
             still_at_work: None,
             changes: 0,
@@ -280,8 +275,7 @@ impl HostContext {
         self.has_read_secret |= own.has_read_secret;
         self.still_at_work = self.still_at_work.take().or(own.still_at_work.take());
         self.missing_answer = self.missing_answer.take().or(own.missing_answer.take());
-        self.omitted_denials += std::mem::take(&mut own.omitted_denials);
-        for denial in std::mem::take(&mut own.denials) {
+        if let Some(denial) = own.denial.take() {
             self.remember_denial(denial);
         }
         self.log.join(&mut own.log);
@@ -388,22 +382,21 @@ impl HostContext {
         self.may_have_changed = before;
     }
 
-    /// Returns the denied calls, oldest first, and the number of denials not stored. See
-    /// [`MAX_DENIALS`].
-    pub fn denials(&self) -> (&[Denial], u64) {
-        (&self.denials, self.omitted_denials)
+    /// Returns the first denied change, or else the last denied call.
+    pub fn denial(&self) -> Option<&Denial> {
+        self.denial.as_ref()
     }
 
     /// Returns the first denied call that would have changed the node. It invalidates the plan in
     /// a check, and ends the attempt in an apply.
     pub fn denied_change(&self) -> Option<&Denial> {
-        self.denials.iter().find(|denial| denial.changes)
+        self.denial().filter(|denial| denial.changes)
     }
 
     /// Allows changes again after a denied one, like a new attempt.
     #[cfg(test)]
     pub(crate) fn forget_denials(&mut self) {
-        self.denials.clear();
+        self.denial = None;
     }
 
     pub(crate) fn replace_permissions(&mut self, permissions: Permissions) {
@@ -522,11 +515,8 @@ impl HostContext {
     }
 
     fn remember_denial(&mut self, denial: Denial) {
-        let first_change = denial.changes && self.denied_change().is_none();
-        if self.denials.len() < MAX_DENIALS || first_change {
-            self.denials.push(denial);
-        } else {
-            self.omitted_denials += 1;
+        if self.denied_change().is_none() {
+            self.denial = Some(denial);
         }
     }
 

@@ -157,7 +157,7 @@ impl HostContext {
         // A module that is not built in could put what it has read into the arguments of later
         // calls.
         let may_hold_secret = self.has_read_secret && !self.permissions().grant.builtin;
-        let is_complete = !is_awaiting_answer && !is_spoiled && self.denials().0.is_empty();
+        let is_complete = !is_awaiting_answer && !is_spoiled && self.denial().is_none();
         (is_complete && !may_hold_secret).then_some(Trace { steps, is_sensitive })
     }
 
@@ -368,7 +368,7 @@ mod root_tests {
         assert!(attempt.context.repeat(&trace, Phase::Check, false).is_some());
         attempt.context.replace_permissions(no_rights());
         assert_eq!(attempt.context.repeat(&trace, Phase::Check, false), None);
-        assert!(!attempt.context.denials().0.is_empty());
+        assert!(attempt.context.denial().is_some());
     }
 
     #[test]

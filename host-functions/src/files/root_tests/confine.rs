@@ -47,18 +47,18 @@ fn grant_applies_behind_links() {
     symlink("/nowhere", attempt.host("/srv/app/dangling")).unwrap();
     attempt.put("/srv/app/sub/g", b"x").unwrap();
     attempt.put("/srv/app/inner/h", b"x").unwrap();
-    for path in ["/srv/app/link/shadow", "/srv/app/link/none", "/srv/app/dangling/x"] {
+    for path in ["/srv/app/link/none", "/srv/app/dangling/x", "/srv/app/link/shadow"] {
         let handle = attempt.open(path).unwrap();
         let rule = denied(attempt.observe(handle));
         assert!(matches!(rule, DenialRule::NotGranted { .. }), "{path}: {rule:?}");
     }
-    let (denials, _) = attempt.context.denials();
+    let denial = attempt.context.denial().unwrap();
     assert_eq!(
-        denials[0].to_string(),
+        denial.to_string(),
         "`files.object.observe` on `/srv/app/link/shadow` is denied: policy does not grant the module `files.read` for this path"
     );
     assert!(
-        denials[0].suggested_rule.as_ref().unwrap().contains(r#"files { read = ["/etc/shadow"] }"#),
+        denial.suggested_rule.as_ref().unwrap().contains(r#"files { read = ["/etc/shadow"] }"#),
         "the rule is about where it leads"
     );
 }

@@ -10,9 +10,8 @@ use super::verdict::{AttemptActivity, DeniedCall, FailureVerdict};
 /// Returns the changes and denials that the host has observed so far.
 pub(super) fn attempt_activity(attempt: &mut Attempt) -> AttemptActivity {
     let host = attempt.host();
-    let denial = host.denied_change().or_else(|| host.denials().0.last());
     let denial =
-        denial.map(|denial| DeniedCall { message: denial.to_string(), hint: denial.hint() });
+        host.denial().map(|denial| DeniedCall { message: denial.to_string(), hint: denial.hint() });
     AttemptActivity { changed: host.may_have_changed(), denial }
 }
 

@@ -236,12 +236,7 @@ impl InspectionFailure {
             }
         };
 
-        let host = attempt.host();
-        let denial = if may_be_denied {
-            host.denied_change().or_else(|| host.denials().0.last())
-        } else {
-            None
-        };
+        let denial = if may_be_denied { attempt.host().denial() } else { None };
 
         match denial {
             Some(denial) => Self {
