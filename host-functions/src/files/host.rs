@@ -12,7 +12,7 @@ use super::symlink::check_target;
 use super::{Detail, FileContent, FileHandle, Observation, Staged, requests};
 use crate::shared::bindings::runtime::host::files;
 use crate::shared::bindings::runtime::unstable::{backups, permissions};
-use crate::shared::context::{HostContext, handle_error};
+use crate::shared::context::{HostContext, MAX_STAGED_FILES, handle_error};
 use crate::shared::trace::Call;
 
 impl files::Host for HostContext {
@@ -130,8 +130,16 @@ impl files::HostObject for HostContext {
         let attributes = validated_attributes(attributes)?;
         let request = requests::stage(&object.path, &content, attributes);
         self.authorize(&request)?;
+        if self.foreign_module.is_some() && self.staged_files >= MAX_STAGED_FILES {
+            return Err(HostCallError::TooLarge(format!(
+                "a resource can hold at most {MAX_STAGED_FILES} staged files; commit and drop one first"
+            )));
+        }
+
         let staged = self.stage_file(&request, &object, &content, attributes)?;
-        self.table.push(staged).map_err(handle_error)
+        let handle = self.table.push(staged).map_err(handle_error)?;
+        self.staged_files += 1;
+        Ok(handle)
     }
 
     fn write_in_place(
@@ -225,6 +233,7 @@ impl files::HostStaged for HostContext {
 
     fn drop(&mut self, staged: Resource<Staged>) -> wasmtime::Result<()> {
         let undone = self.table.delete(staged).map_err(handle_error)?.undo();
+        self.staged_files -= 1;
         // Removing the staged file restores the old state, unless something else has changed
         // since.
         if let Some((before, changes)) = undone

@@ -29,6 +29,10 @@ use crate::shared::trace::Tracer;
 /// Maximum number of handles that a guest may hold at once.
 pub const MAX_HANDLES: usize = 1_000;
 
+/// Maximum number of staged files that a foreign module may hold at once. Each keeps three file
+/// descriptors open, and the other resources of the run need theirs.
+pub(crate) const MAX_STAGED_FILES: usize = 8;
+
 /// Gives host functions access to the context of the calling attempt. The engine implements it for
 /// the data in the attempt's wasmtime store.
 pub trait HostView {
@@ -54,6 +58,8 @@ pub struct HostContext {
     /// Name of the foreign module whose share of the undo log this context uses.
     pub(crate) foreign_module: Option<String>,
     pub(crate) table: ResourceTable,
+    /// Number of staged files in `table`.
+    pub(crate) staged_files: usize,
     pub(crate) log: LogBook,
     /// The only denial that a report shows. A guest could fill the memory with the arguments of many.
     denial: Option<Denial>,
@@ -131,6 +137,7 @@ impl HostContext {
             control_group: None,
             deadline,
             table,
+            staged_files: 0,
             log: LogBook::default(),
             denial: None,
             may_have_changed: false,

@@ -65,6 +65,24 @@ fn grant_applies_behind_links() {
 
 #[test]
 #[ignore = "needs root"]
+fn foreign_module_holds_few_staged_files() {
+    let mut attempt = app(|_| {});
+    let stage = |attempt: &mut TestAttempt, number: usize| {
+        attempt.write(&format!("/srv/app/{number}/f"), b"old");
+        let handle = attempt.observed(&format!("/srv/app/{number}/f"));
+        attempt.stage(handle, b"new")
+    };
+
+    let limit = crate::shared::context::MAX_STAGED_FILES;
+    let held: Vec<_> = (0..limit).map(|number| stage(&mut attempt, number).unwrap()).collect();
+    assert!(matches!(stage(&mut attempt, limit), Err(HostCallError::TooLarge(_))));
+
+    attempt.drop_staged(held[0]);
+    stage(&mut attempt, limit).unwrap();
+}
+
+#[test]
+#[ignore = "needs root"]
 fn file_grant_covers_only_that_file() {
     let mut attempt = TestAttempt::with(stranger(|grant| {
         grant.files.read = patterns(&["/etc/motd", "/"]);
