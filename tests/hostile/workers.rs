@@ -81,6 +81,10 @@ fn child_run() {
         let (name, number) = attack.split_once(' ').unwrap_or((&attack, "0"));
         match name {
             "hang" => std::thread::sleep(Duration::MAX),
+            "hoard" => {
+                let _memory = std::hint::black_box(vec![1_u8; 2 << 30]);
+                std::thread::sleep(Duration::MAX);
+            }
             "crash" => std::process::exit(7),
             "flood" => to_engine.write_all(&u32::MAX.to_le_bytes()).unwrap(),
             "import" => {
@@ -209,6 +213,7 @@ fn broken_worker_fails_one_attempt() {
     for (attack, deadline, error) in [
         ("hang at the start", Duration::from_secs(2), "exceeded the deadline of 2000 ms"),
         ("hang", Duration::from_secs(2), "exceeded the deadline of 2000 ms"),
+        ("hoard", DEADLINE, "its worker process used more than its memory limit"),
         ("crash", DEADLINE, "its worker process crashed"),
         ("flood", DEADLINE, "its worker process sent more than"),
         ("import 99999", DEADLINE, "a function that does not exist"),

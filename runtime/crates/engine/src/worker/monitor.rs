@@ -156,6 +156,7 @@ fn send_program(
     program: &[u8],
     allowance: Allowance,
 ) -> wasmtime::Result<LoadReply> {
+    worker.make_room_for_code(program.len());
     let answer = worker.exchange(program, allowance)?;
     Decoder::new(&answer, MAX_MESSAGE_BYTES, None).finish()
 }

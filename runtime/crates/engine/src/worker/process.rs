@@ -1,8 +1,10 @@
-//! A worker as the main process sees it: a child that is killed when it takes too long.
+//! A worker as the main process sees it: a child that is killed when it takes too long or too much
+//! memory.
 
 use std::io::{self, BufReader, Write as _};
 use std::path::Path;
 use std::process::{ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
@@ -10,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use host_base::subprocess::OwnedChild;
 
-use super::serve::ROLE_ARGUMENT;
+use super::serve::{OVERHEAD_BYTES, ROLE_ARGUMENT};
 use super::wire;
 use crate::limits::HOSTCALL_BYTES;
 
@@ -18,8 +20,11 @@ use crate::limits::HOSTCALL_BYTES;
 /// worker's guest before that.
 pub(super) const MAX_MESSAGE_BYTES: usize = 2 * HOSTCALL_BYTES;
 
-/// Interval at which the supervising thread checks the clocks.
+/// Interval at which the supervising thread checks the clocks and the memory.
 const CHECK_INTERVAL: Duration = Duration::from_millis(25);
+
+/// Copies of its code that a worker has while it loads: the message, its content, and the mapping.
+const CODE_COPIES: u64 = 3;
 
 /// Time that a worker may take for its next message.
 #[derive(Debug, Clone, Copy)]
@@ -34,10 +39,19 @@ pub(super) struct Allowance {
 pub(super) enum WorkerFailure {
     #[error("its worker process did not answer in time")]
     Overdue,
+    #[error("its worker process used more than its memory limit")]
+    OutOfMemory,
     #[error("its worker process sent more than {MAX_MESSAGE_BYTES} bytes at once")]
     TooLarge,
     #[error("its worker process crashed{}", .0.map(|status| format!(" ({status})")).unwrap_or_default())]
     Crashed(Option<ExitStatus>),
+}
+
+/// The limits that the supervising thread enforces.
+struct WorkerLimits {
+    /// Set while this process waits for the worker.
+    allowance: Mutex<Option<Allowance>>,
+    memory_bytes: AtomicU64,
 }
 
 /// A running worker. Dropping it kills the process, and waits for its end.
@@ -45,8 +59,7 @@ pub(super) struct WorkerProcess {
     id: u32,
     input: ChildStdin,
     output: BufReader<ChildStdout>,
-    /// Set while this process waits for the worker.
-    allowance: Arc<Mutex<Option<Allowance>>>,
+    limits: Arc<WorkerLimits>,
     /// The thread ends the worker when the sender is dropped.
     supervisor: Option<(mpsc::Sender<()>, JoinHandle<WorkerFailure>)>,
 }
@@ -55,8 +68,11 @@ impl WorkerProcess {
     /// Starts `program` as a worker, with a limit of `memory_bytes` for its guests.
     pub(super) fn start(program: &Path, memory_bytes: usize) -> io::Result<Self> {
         let mut command = command(program, memory_bytes);
-        let allowance = Arc::default();
-        let watched = Arc::clone(&allowance);
+        let limits = Arc::new(WorkerLimits {
+            allowance: Mutex::default(),
+            memory_bytes: AtomicU64::new((memory_bytes as u64).saturating_add(OVERHEAD_BYTES)),
+        });
+        let watched = Arc::clone(&limits);
         let (stop, stopped) = mpsc::channel();
         let (report_start, started) = mpsc::channel();
 
@@ -79,7 +95,12 @@ impl WorkerProcess {
 
         let (id, input, output) = started.recv().map_err(io::Error::other)??;
         let output = BufReader::new(output);
-        Ok(Self { id, input, output, allowance, supervisor: Some((stop, thread)) })
+        Ok(Self { id, input, output, limits, supervisor: Some((stop, thread)) })
+    }
+
+    /// Raises the memory limit by what loading `code_bytes` of machine code takes.
+    pub(super) fn make_room_for_code(&self, code_bytes: usize) {
+        self.limits.memory_bytes.fetch_add(CODE_COPIES * code_bytes as u64, Ordering::Relaxed);
     }
 
     /// Sends `message`, and returns the worker's next message. After an error, the worker has ended.
@@ -114,7 +135,7 @@ impl WorkerProcess {
     }
 
     fn set_allowance(&self, allowance: Option<Allowance>) {
-        *self.allowance.lock().unwrap_or_else(PoisonError::into_inner) = allowance;
+        *self.limits.allowance.lock().unwrap_or_else(PoisonError::into_inner) = allowance;
     }
 
     fn stop(&mut self) -> WorkerFailure {
@@ -142,14 +163,19 @@ fn command(program: &Path, memory_bytes: usize) -> Command {
     command
 }
 
-/// Kills `child` when it exceeds its allowance, or when its owner stops it.
+/// Kills `child` when it exceeds its limits, or when its owner stops it.
 fn supervise(
     mut child: OwnedChild,
-    allowance: &Mutex<Option<Allowance>>,
+    limits: &WorkerLimits,
     stopped: &mpsc::Receiver<()>,
 ) -> WorkerFailure {
     while stopped.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-        let allowance = allowance.lock().unwrap_or_else(PoisonError::into_inner);
+        // The worker's own `RLIMIT_DATA` begins only after loading, and native code can get past it.
+        if used_memory(child.0.id()) > limits.memory_bytes.load(Ordering::Relaxed) {
+            return WorkerFailure::OutOfMemory;
+        }
+
+        let allowance = limits.allowance.lock().unwrap_or_else(PoisonError::into_inner);
         let is_overdue = allowance.is_some_and(|allowance| {
             Instant::now() >= allowance.until
                 || allowance.processor_time.is_some_and(|most| processor_time(child.0.id()) > most)
@@ -162,6 +188,17 @@ fn supervise(
     // A worker that has crashed keeps its own status.
     let _ = child.0.kill();
     WorkerFailure::Crashed(child.0.wait().ok())
+}
+
+/// Returns the bytes that a process holds in memory, swap and page tables. Zero without `/proc`.
+#[expect(clippy::disallowed_methods, reason = "a child of this process")]
+fn used_memory(process: u32) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
+    let kibibytes = status.lines().filter_map(|line| match line.split_once(':')? {
+        ("RssAnon" | "VmSwap" | "VmPTE", size) => size.trim().strip_suffix(" kB")?.parse().ok(),
+        _ => None::<u64>,
+    });
+    kibibytes.sum::<u64>() << 10
 }
 
 #[cfg(target_os = "linux")]

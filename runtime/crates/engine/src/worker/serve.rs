@@ -39,7 +39,7 @@ pub(crate) const SOURCE_IMPORT: &str = "source";
 const STACK_BYTES: usize = 32 << 20;
 
 /// Memory of a worker beside that of its guest, in bytes: stacks, tables and copies of messages.
-const OVERHEAD_BYTES: u64 = 320 << 20;
+pub(super) const OVERHEAD_BYTES: u64 = 320 << 20;
 
 /// Serves the main process and returns the exit code, if `arguments` select a worker.
 pub(crate) fn run(arguments: &[OsString]) -> Option<ExitCode> {
