@@ -191,7 +191,7 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
     }
     let unit = format!(
         "[Unit]\nDescription=Undo of a run that nobody confirms\nStartLimitIntervalSec=0\nRequiresMountsFor=\"{}\"\n\n\
-         [Service]\nType=exec\nExecStart=\"{}\"\nRestart=on-failure\nRestartSec=2\nKillMode=process\n\n[Install]\nWantedBy=multi-user.target\n",
+         [Service]\nType=exec\nExecStart=\"{}\"\nRestart=on-failure\nRestartSec=2\nKillMode=process\nOOMPolicy=continue\n\n[Install]\nWantedBy=multi-user.target\n",
         state.display(),
         words.join("\" \"")
     );

@@ -404,9 +404,10 @@ fn write_units(
 ) -> Result<(), CommandError> {
     let head = format!("# Written by `runtime agent enable`.\n[Unit]\nDescription={description}\n");
     // `User` sets $HOME, where the logins are. A stopped run finishes its resources in progress.
+    // If the kernel kills a worker for its memory, only one resource fails.
     let service = format!(
         "{head}Wants=network-online.target\nAfter=network-online.target\n\n[Service]\nType=oneshot\nUser=root\n\
-         ExecStart={command}\nKillMode=mixed\nTimeoutStopSec=15min\nSuccessExitStatus=2 143\n"
+         ExecStart={command}\nKillMode=mixed\nOOMPolicy=continue\nTimeoutStopSec=15min\nSuccessExitStatus=2 143\n"
     );
     let timer = format!(
         "{head}\n[Timer]\nOnCalendar={}\nRandomizedDelaySec={}\nFixedRandomDelay=true\nAccuracySec=1\nPersistent=true\n\n\
