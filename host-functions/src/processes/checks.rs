@@ -128,13 +128,19 @@ impl HostContext {
         let change_sees_more =
             granted_runs.is_some_and(|runs| runs.iter().any(|run| run.inputs().unconfined));
         let is_decisive = report.blind_spot.as_ref().is_some_and(|spot| spot.is_decisive);
-        let mut cause =
-            if is_decisive || change_sees_more { blind_spot(report, command) } else { None };
+        let mut cause = blind_spot(report, command);
         if let Some(cause) = &mut cause
             && !self.permissions().grant.builtin
         {
             *cause += ". The program sees only the files that its type may read: see `reads` of a declared type";
         }
+        if !is_decisive
+            && !change_sees_more
+            && let Some(doubt) = cause.take()
+        {
+            self.doubtful_absence = Some(no_answer(command, &doubt));
+        }
+
         // The SDK judges the other entries of `blocked` by itself.
         if !self.permissions().grant.builtin
             && report.blocked.iter().any(|name| name == BLOCKED_PROCESSES)
@@ -148,7 +154,7 @@ impl HostContext {
     }
 
     fn reject_answer(&mut self, command: &Command, cause: &str) -> Result<(), HostCallError> {
-        let message = format!("`{}` has no answer, because {cause}", command.program);
+        let message = no_answer(command, cause);
         if self.permissions().grant.builtin {
             return Err(HostCallError::Unsupported(message));
         }
@@ -156,6 +162,10 @@ impl HostContext {
         self.missing_answer.get_or_insert(MissingAnswer::Blind(message));
         Ok(())
     }
+}
+
+fn no_answer(command: &Command, cause: &str) -> String {
+    format!("`{}` has no answer, because {cause}", command.program)
 }
 
 /// Returns the absolute paths in the arguments and the input of a command. A pattern gives `DIRECTORY/*`.

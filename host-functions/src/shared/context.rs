@@ -79,6 +79,8 @@ pub struct HostContext {
     pub exposed_secret: Option<String>,
     /// Set if the sandbox has misled a program of the module.
     pub missing_answer: Option<crate::processes::MissingAnswer>,
+    /// Set if a program has found nothing, after it has tried a file that the sandbox hides.
+    pub doubtful_absence: Option<String>,
     /// Reason why the resource could do only a part of its work. The run reports it as stuck.
     pub shortfall: Option<String>,
     /// The asset that `copies.open-source` has made.
@@ -150,6 +152,7 @@ impl HostContext {
             read_moved_secret: None,
             exposed_secret: None,
             missing_answer: None,
+            doubtful_absence: None,
             shortfall: None,
             node_source: None,
             reserves: Default::default(),
@@ -282,6 +285,7 @@ impl HostContext {
         self.has_read_secret |= own.has_read_secret;
         self.still_at_work = self.still_at_work.take().or(own.still_at_work.take());
         self.missing_answer = self.missing_answer.take().or(own.missing_answer.take());
+        self.doubtful_absence = self.doubtful_absence.take().or(own.doubtful_absence.take());
         if let Some(denial) = own.denial.take() {
             self.remember_denial(denial);
         }

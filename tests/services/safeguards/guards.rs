@@ -127,6 +127,12 @@ fn declared_type_takes_no_hidden_file_for_missing() {
     assert_contains(&node.site("apply").exits_with(1), "see `reads`");
     assert!(!node.machine.has("/srv/marks/a"));
 
+    // Neither its arguments nor its input name the hidden setting.
+    node.machine.shell("echo /srv/marks > /etc/app/directory; touch /srv/marks/b");
+    suggest(mark.replace("test -e /srv/marks/", "test -e $(cd /; cat etc/app/directory)/"));
+    node.compile(&site.replace("\"a\"", "\"b\"").replace("text =", "ensure = \"absent\"\ntext ="));
+    assert_contains(&node.site("apply").exits_with(1), "cannot show `/etc/app/directory`");
+
     let unconfined = mark.replace(r#"writes      = "/srv/marks""#, "unconfined = true");
     let policy =
         suggest(unconfined.replace("/srv/marks", "/etc/app").replace("echo $TEXT", "echo lost"));

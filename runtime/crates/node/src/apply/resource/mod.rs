@@ -472,6 +472,12 @@ impl<'a> ResourceTurn<'a> {
             return Ok(conclusion.into());
         }
 
+        if matches!(result, Ok(CheckResult::InSync(_)))
+            && let Some(conclusion) = self.distrust_absence(attempt)
+        {
+            return Ok(conclusion.into());
+        }
+
         match self.needed_replacement(object, &result) {
             Ok(None) => {}
             Ok(Some(replacement)) => return self.replace(attempt, replacement, &result).await,
@@ -516,6 +522,17 @@ impl<'a> ResourceTurn<'a> {
                 Some(Ending::Undecided(cause).into())
             }
         }
+    }
+
+    /// Refuses "nothing to delete" from a program that may have looked in the wrong place. No change
+    /// follows that would show the mistake. A type that has converged the object before has found it.
+    fn distrust_absence(&mut self, attempt: &mut Attempt) -> Option<Conclusion> {
+        let doubt = attempt.host().doubtful_absence.take()?;
+        let is_known = self.recorded().is_some_and(|last| last.converged);
+        if is_known || !self.is_absent() || self.resolved.admitted().grant.builtin {
+            return None;
+        }
+        Some(self.check_refusal(doubt, None).into())
     }
 
     async fn in_sync(
