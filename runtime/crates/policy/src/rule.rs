@@ -64,12 +64,15 @@ impl<'r> ModuleRule<'r> {
 
     /// Adds a block that the module has requested. A rule has each flag once, and a built-in type names those that it needs.
     pub(super) fn add(&mut self, block: Block) {
-        if let Block::Files(name, _) = &block
-            && (self.digest.is_none() || self.files.iter().any(|(known, _)| known == name))
-        {
-            return;
+        match block {
+            Block::Files(name, value) => {
+                let is_known = self.files.iter().any(|(known, _)| *known == name);
+                if self.digest.is_some() && !is_known {
+                    self.files.push((name, value));
+                }
+            }
+            other => self.blocks.push(other),
         }
-        self.blocks.push(block);
     }
 }
 
