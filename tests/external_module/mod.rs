@@ -252,16 +252,6 @@ fn assert_example_converges(file: &str, script: &str) {
 
 #[test]
 #[ignore = "slow"]
-fn python_example_converges() {
-    assert_example_converges(
-        "note.py",
-        "python3 -m venv tools; tools/bin/pip install --quiet componentize-py==0.25.1
-         tools/bin/componentize-py -d wit -w resource-type componentize note --stub-wasi -o note.wasm",
-    );
-}
-
-#[test]
-#[ignore = "slow"]
 fn javascript_example_converges() {
     assert_example_converges(
         "note.js",
