@@ -61,6 +61,71 @@ run "invalid" {
 }
 "#;
 
+const DECLARED_SITE: &str = r#"
+module "postgres_schema" { source = "./postgres_schema.type.hcl" }
+module "consul_key" { source = "./consul_key.type.hcl" }
+
+resource "postgres_schema" "reports" {
+  name     = "reports"
+  database = "postgres"
+}
+
+resource "consul_key" "colour" {
+  key   = "colour"
+  value = "red"
+  token = sensitive("hunter2")
+}
+
+resource "file" "motd" { path = "/etc/motd" }
+"#;
+
+const DECLARED_TESTS: &str = r#"
+run "right" {
+  expect "postgres_schema.reports" {
+    fake_host {
+      before   = [{ output = "" }]
+      after    = [{ output = jsonencode({ owner = "postgres" }) }]
+      contains = ["name=reports", "CREATE SCHEMA"]
+    }
+    fake_host { before = [{ output = jsonencode({ owner = "postgres" }) }] }
+  }
+  expect "consul_key.colour" {
+    fake_host {
+      before  = [{ call = "/other" }, { call = "/colour", code = 404 }]
+      after   = [{ output = jsonencode([{ Value = "cmVk" }]) }]
+      matches = "^PUT .*/v1/kv/colour\nred$"
+    }
+    fake_host {
+      before = [{ code = 403 }]
+      error  = "403"
+    }
+  }
+}
+
+run "wrong" {
+  expect "consul_key.colour" {
+    fake_host {}
+    fake_host { before = [{ code = 404 }] }
+    fake_host {
+      before = [{ code = 404 }]
+      after  = [{ output = jsonencode([{ Value = "" }]) }]
+    }
+    fake_host {
+      before   = [{ code = 404 }]
+      after    = [{ output = jsonencode([{ Value = "cmVk" }]) }]
+      contains = "POST"
+    }
+    fake_host {
+      before = [{ output = jsonencode([{ Value = "cmVk" }]) }]
+      after  = [{}]
+    }
+  }
+  expect "file.motd" {
+    fake_host {}
+  }
+}
+"#;
+
 #[test]
 fn failures_name_expected_and_found() {
     let node = node();
@@ -96,6 +161,19 @@ fn failures_name_expected_and_found() {
     --- stdout
     {"record":"result","version":1,"seq":0,"command":"test","exit":0,"outcome":"done","data":{"tests":[{"failures":[],"name":"port is checked","source":"site.test.hcl:12:1"}]}}
     "#);
+}
+
+#[test]
+fn declared_type_converges_on_fake_host() {
+    let node = node();
+    let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/examples/modules");
+    for name in ["postgres_schema.type.hcl", "consul_key.type.hcl"] {
+        node.write(name, std::fs::read(format!("{examples}/{name}")).unwrap());
+    }
+    node.write("site.hcl", DECLARED_SITE);
+    node.write("site.test.hcl", DECLARED_TESTS);
+
+    assert_snapshot!(node.run(&["test", "site.hcl"]), @"");
 }
 
 #[test]

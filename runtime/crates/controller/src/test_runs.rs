@@ -178,6 +178,9 @@ fn failures_of(
                 .into_iter()
                 .collect());
         }
+        ExpectedProperty::FakeHost(test) => {
+            return manifest_tests::run_on_fake_host(compiled, id, test);
+        }
         ExpectedProperty::Attribute(name, value) => Expectation {
             attributes: [(name.clone(), value.clone())].into(),
             ..Expectation::default()

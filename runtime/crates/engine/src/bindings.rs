@@ -43,6 +43,24 @@ host_functions::extensible! {
     options_definition::Semantics {}
 }
 
+impl lifecycle::Context {
+    /// Returns the context of a resource that no run has seen before.
+    pub(crate) fn without_history(remaining: std::time::Duration) -> Self {
+        Self {
+            remaining_ms: remaining.as_secs() * 1000,
+            reason: lifecycle::OperationReason::Converge,
+            staging_name: None,
+            prior: None,
+            changed: Vec::new(),
+            follows_failure: false,
+            performed: Vec::new(),
+            is_removal: false,
+            live: true,
+            more: Vec::new(),
+        }
+    }
+}
+
 impl Extensible for definition::Compiled {}
 impl Extensible for lifecycle::Verification {}
 impl Extensible for options_definition::CompiledOptions {}

@@ -142,10 +142,10 @@ impl GuestInstance<DefinitionState> {
 }
 
 /// Returns the result of a call whose imports are not async, so that it never has to wait.
-fn complete<R>(call: impl Future<Output = R>) -> R {
+pub(crate) fn complete<R>(call: impl Future<Output = R>) -> R {
     match pin!(call).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(result) => result,
-        Poll::Pending => unreachable!("the imports of definitions are not async"),
+        Poll::Pending => unreachable!("these imports are not async"),
     }
 }
 

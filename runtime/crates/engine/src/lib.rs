@@ -26,6 +26,7 @@ mod convert;
 pub mod declaration;
 mod definition;
 mod error;
+mod fake_host;
 mod fault;
 mod footprint;
 mod foreign_types;
@@ -57,6 +58,7 @@ pub use definition::{
     DEFINITION_MEMORY_BYTES, OneInstance, Peers, map_on_large_stacks, on_large_stack,
 };
 pub use error::{DefinitionError, EngineError, Fault, GuestCallError, ModuleDiagnostic};
+pub use fake_host::{FakeAnswer, FakeAnswers};
 #[cfg(target_os = "linux")]
 pub use lifecycle::{
     ApplyOutcome, Attempt, AttemptError, AttemptLimits, CheckResult, CompositionConflict,

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::Footprint;
@@ -89,25 +90,13 @@ impl TypeSession {
     /// Returns true if the lifecycle function `read` answers `unsupported`. One that is implemented
     /// traps here, or rejects its input.
     fn lacks_read(&self) -> bool {
-        use lifecycle::{Context, LifecycleError, OperationReason, Prior};
+        use lifecycle::{Context, LifecycleError, Prior};
         if !self.has(records::READ) {
             return true;
         }
 
         let prior = Prior { inputs: "{}".into(), outputs: None, observed: None };
-        let reason = OperationReason::Converge;
-        let context = Context {
-            remaining_ms: 0,
-            reason,
-            staging_name: None,
-            prior: None,
-            changed: Vec::new(),
-            follows_failure: false,
-            performed: Vec::new(),
-            is_removal: false,
-            live: true,
-            more: Vec::new(),
-        };
+        let context = Context::without_history(Duration::ZERO);
         // A trap here must not end the instance that its caller goes on to use.
         let Ok(mut probe) = self.component.session("read") else { return false };
         matches!(

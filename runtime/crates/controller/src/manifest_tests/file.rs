@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hcl_edit::Span;
 use hcl_edit::structure::{Attribute, Block, Structure};
+use runtime_engine::{FakeAnswer, FakeAnswers};
 use runtime_language::blocks::{AllowedNames, BlockReader};
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
 use runtime_language::source::SourceText;
@@ -46,13 +47,28 @@ const CHECK: AllowedNames = AllowedNames {
     later: &[],
 };
 
+const EXPECT: AllowedNames = AllowedNames {
+    block: "an `expect` block",
+    attributes: &["exists", "after", "contains", "lacks", "matches"],
+    blocks: &["fake_host"],
+    later: &[],
+};
+
+const FAKE_HOST: AllowedNames = AllowedNames {
+    block: "a `fake_host` block",
+    attributes: &["before", "after", "contains", "lacks", "matches", "error"],
+    blocks: &[],
+    later: &[],
+};
+
 /// Returns the names that a test file can contain, in a block or, with an empty name, at its top.
 pub fn names_in(block: &str) -> Vec<&'static str> {
     match block {
         "" => FILE.blocks.to_vec(),
         "run" => [RUN.attributes, RUN.blocks].concat(),
         "check" => CHECK.attributes.to_vec(),
-        _ => vec!["exists", "after", "contains", "lacks", "matches"],
+        "fake_host" => FAKE_HOST.attributes.to_vec(),
+        _ => [EXPECT.attributes, EXPECT.blocks].concat(),
     }
 }
 
@@ -126,6 +142,17 @@ pub enum ExpectedProperty {
     After(ResourceId),
     /// The resource is, or is not, declared.
     Exists(bool),
+    FakeHost(FakeHostTest),
+}
+
+/// The answers that a resource gets from a fake host, and what it must do then.
+#[derive(Debug, Default, PartialEq)]
+pub struct FakeHostTest {
+    pub(super) answers: FakeAnswers,
+    /// Expectations for the text of the changing calls.
+    pub(super) changes: Vec<ContentMatcher>,
+    /// A part of the message with which the resource must fail.
+    pub(super) error: Option<String>,
 }
 
 /// Parses a test file.
@@ -312,17 +339,17 @@ impl ManifestReader<'_> {
         };
         let mut checks = Vec::new();
         for structure in block.body.iter() {
-            let Structure::Attribute(attribute) = structure else {
-                self.unknown_part(
-                    structure,
-                    &AllowedNames {
-                        block: "an `expect` block",
-                        attributes: &[],
-                        blocks: &[],
-                        later: &[],
-                    },
-                );
-                continue;
+            let attribute = match structure {
+                Structure::Attribute(attribute) => attribute,
+                Structure::Block(inner) if inner.has_ident("fake_host") => {
+                    let test = ExpectedProperty::FakeHost(self.fake_host(inner));
+                    checks.push((test, self.header(inner)));
+                    continue;
+                }
+                Structure::Block(_) => {
+                    self.unknown_part(structure, &EXPECT);
+                    continue;
+                }
             };
             let Some((value, span)) = self.constant(attribute) else { continue };
             match self.checks(attribute, value) {
@@ -331,6 +358,36 @@ impl ManifestReader<'_> {
             }
         }
         Some(ExpectedResource { id, span, checks })
+    }
+
+    fn fake_host(&mut self, block: &Block) -> FakeHostTest {
+        let mut test = FakeHostTest::default();
+        self.labels::<0>(block);
+
+        for structure in block.body.iter() {
+            match structure.as_attribute().map(|attribute| (attribute.key.as_str(), attribute)) {
+                Some(("before", attribute)) => test.answers.before = self.fake_answers(attribute),
+                Some(("after", attribute)) => test.answers.after = self.fake_answers(attribute),
+                Some(("error", attribute)) => match self.constant(attribute) {
+                    Some((Json::String(text), _)) => test.error = Some(text),
+                    Some(_) => self.wrong(attribute, "a string"),
+                    None => {}
+                },
+                Some((_, attribute)) if let Some(matcher) = matcher(attribute) => {
+                    test.changes.extend(self.texts(attribute).into_iter().map(matcher));
+                }
+                _ => self.unknown_part(structure, &FAKE_HOST),
+            }
+        }
+        test
+    }
+
+    fn fake_answers(&mut self, attribute: &Attribute) -> Vec<FakeAnswer> {
+        let Some((value, _)) = self.constant(attribute) else { return Vec::new() };
+        serde_json::from_value(value).unwrap_or_else(|_| {
+            self.wrong(attribute, "a list of `{ call = TEXT, code = NUMBER, output = TEXT }`");
+            Vec::new()
+        })
     }
 
     fn checks(&mut self, attribute: &Attribute, value: Json) -> Option<Vec<ExpectedProperty>> {

@@ -16,8 +16,8 @@ use content::ResourceContent;
 pub use content::{AssetContents, ContentMatcher, MAX_CONTENT};
 pub use error::ExpectationError;
 pub use file::{
-    CommandCheck, ExpectedProperty, ExpectedResource, MachineTest, TestRun, names_in, read,
-    sample_facts,
+    CommandCheck, ExpectedProperty, ExpectedResource, FakeHostTest, MachineTest, TestRun, names_in,
+    read, sample_facts,
 };
 use runtime_engine::{Module, TestedState};
 use runtime_language::suggest;
@@ -97,13 +97,7 @@ pub fn evaluate(
     id: &ResourceId,
     expectation: &Expectation,
 ) -> Result<Vec<FailedExpectation>, ExpectationError> {
-    let resource = compiled.catalog.resources.iter().find(|resource| resource.id == *id);
-    let resource = resource.ok_or_else(|| unknown_resource(compiled.catalog, id))?;
-    let module = compiled
-        .modules
-        .get(&id.type_name)
-        .ok_or_else(|| ExpectationError::NoModule { id: id.clone() })?;
-    let (desired, semantics) = compiled_state(resource)?;
+    let (module, desired, semantics) = compiled.resource(id)?;
     let view = module
         .test_view(&desired.json())
         .map_err(|source| ExpectationError::View { id: id.clone(), source })?;
@@ -118,6 +112,50 @@ pub fn evaluate(
         mismatches.extend(content.mismatch(matcher, id)?);
     }
     Ok(mismatches)
+}
+
+/// Converges the resource `id` on a fake host. Returns how that differs from the test.
+///
+/// # Errors
+/// If the resource does not exist, or its state is known only on the node.
+pub fn run_on_fake_host(
+    compiled: &TestedManifest<'_>,
+    id: &ResourceId,
+    test: &FakeHostTest,
+) -> Result<Vec<String>, ExpectationError> {
+    let (module, desired, _) = compiled.resource(id)?;
+
+    let failures = match (module.converge_on_fake_host(desired, test.answers.clone()), &test.error)
+    {
+        (Err(message), Some(expected)) if message.contains(expected) => Vec::new(),
+        (Err(message), _) => vec![message],
+        (Ok(_), Some(expected)) => {
+            vec![format!("expected the error `{expected}`, but it converges")]
+        }
+        (Ok(changes), None) if changes.is_empty() && !test.answers.after.is_empty() => {
+            vec!["the test has `after`, but nothing changes".to_owned()]
+        }
+        (Ok(changes), None) => {
+            test.changes.iter().filter_map(|matcher| matcher.output_mismatch(&changes)).collect()
+        }
+    };
+    Ok(failures.iter().map(|failure| format!("`{id}`: {failure}")).collect())
+}
+
+impl TestedManifest<'_> {
+    fn resource(
+        &self,
+        id: &ResourceId,
+    ) -> Result<(&Module, &CanonicalJson, &Semantics), ExpectationError> {
+        let resource = self.catalog.resources.iter().find(|resource| resource.id == *id);
+        let resource = resource.ok_or_else(|| unknown_resource(self.catalog, id))?;
+        let module = self
+            .modules
+            .get(&id.type_name)
+            .ok_or_else(|| ExpectationError::NoModule { id: id.clone() })?;
+        let (desired, semantics) = compiled_state(resource)?;
+        Ok((module, desired, semantics))
+    }
 }
 
 fn unknown_resource(catalog: &Catalog, id: &ResourceId) -> ExpectationError {

@@ -43,14 +43,14 @@ pub(crate) struct Encoder {
 }
 
 impl Encoder {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mut bytes = Vec::with_capacity(256);
         bytes.extend([0; LENGTH_BYTES]);
         Self { bytes, work: None }
     }
 
     /// Appends `value`.
-    pub(super) fn with(mut self, value: &impl Wire) -> Self {
+    pub(crate) fn with(mut self, value: &impl Wire) -> Self {
         value.encode(&mut self);
         self
     }
@@ -102,7 +102,7 @@ impl<'m> Decoder<'m> {
     }
 
     /// Decodes the last value of the message.
-    pub(super) fn finish<T: Wire>(mut self) -> Result<T> {
+    pub(crate) fn finish<T: Wire>(mut self) -> Result<T> {
         let value = T::decode(&mut self)?;
         ensure!(self.bytes.is_empty(), "a message of the worker has bytes after its end");
         Ok(value)
