@@ -109,7 +109,10 @@ impl RequestPattern {
 
     /// Returns the pattern of its requests to `origin`. `None` if it has no such requests, or no path.
     pub fn at(&self, origin: &str) -> Option<String> {
-        let path = self.path.as_ref().filter(|_| self.origin.matches(origin))?;
+        if !self.origin.matches(origin) {
+            return None;
+        }
+        let path = self.path.as_ref()?;
         Some(format!("{} {}", self.method.as_deref().unwrap_or(ANY), url(origin, path.as_str())))
     }
 

@@ -114,7 +114,7 @@ impl ErasedType {
 
         let mut irreversible = declared.why_no_undo(action);
         let may_derive_undo = self.derives_undo() && !context.precedes_removal();
-        if let Some(found) = found.as_deref().filter(|_| may_derive_undo) {
+        if may_derive_undo && let Some(found) = found.as_deref() {
             irreversible = irreversible.or_else(|| self.why_no_undo(&desired, found, &changes));
         }
 
@@ -201,9 +201,11 @@ impl ErasedType {
 
     /// Returns the outputs of an object, if the type has any.
     fn outputs(&self, found: Option<&dyn Object>) -> Result<Option<Value>> {
-        let Some(found) = found.filter(|_| !self.described_outputs().is_empty()) else {
+        let Some(found) = found else { return Ok(None) };
+        if self.described_outputs().is_empty() {
             return Ok(None);
-        };
+        }
+
         let mut outputs = found.outputs()?;
         for (name, value) in self.found_values(found, Place::Output)? {
             outputs[name] = value;
@@ -254,9 +256,10 @@ impl ErasedType {
             let name = attribute.name();
             let is_name = attribute.is_identity() && !self.table.unnaming.contains(&name);
             let is_volatile = precedes_removal && self.table.volatile.contains(&name);
-            let Some(value) = desired.get(name).filter(|_| !is_name && !is_volatile) else {
+            if is_name || is_volatile {
                 continue;
-            };
+            }
+            let Some(value) = desired.get(name) else { continue };
 
             let before = found.and_then(|found| found.get(name));
             let reason = match found {
@@ -281,7 +284,9 @@ impl ErasedType {
         let declared = self.declaration(desired)?;
         let found = work.found.as_deref();
 
-        if let Some(found) = found.filter(|_| is_absent(desired)) {
+        if is_absent(desired)
+            && let Some(found) = found
+        {
             // A deletion needs only the name of the object, but its undo needs all attributes.
             let earlier = work.derives_undo.then(|| declared.get());
             self.with_outputs(desired, found)?.delete().map_err(Error::during_change)?;

@@ -45,9 +45,12 @@ impl ComponentWorld for ProviderWorld {
     ) -> Result<Result<ProviderDescription, String>, GuestCallError> {
         let mut answer = session.call(definition::DESCRIBE, ())?;
         let types = answer.options.iter_mut().map(|option| &mut option.type_json);
-        let is_foreign = !session.component.is_builtin();
-        let simplified = crate::foreign_types::simplify(types.filter(|_| is_foreign));
-        Ok(simplified.and_then(|()| convert::description(answer)))
+        if !session.component.is_builtin()
+            && let Err(reason) = crate::foreign_types::simplify(types)
+        {
+            return Ok(Err(reason));
+        }
+        Ok(convert::description(answer))
     }
 }
 

@@ -108,8 +108,10 @@ impl SmallModule {
 
         // A description must not depend on the time, also in a worker that starts for a lifecycle.
         let kind = if function == DESCRIBE { InstanceKind::Definition } else { adapter.kind };
-        let idle = adapter.coroutine.idle.take().filter(|_| function != DESCRIBE);
-        let mut guest = idle.unwrap_or_else(|| self.new_guest(adapter, kind));
+        let mut guest = match adapter.coroutine.idle.take() {
+            Some(idle) if function != DESCRIBE => idle,
+            _ => self.new_guest(adapter, kind),
+        };
 
         let arguments = match arguments {
             Some(Val::Tuple(arguments)) => arguments,

@@ -356,8 +356,8 @@ impl Work for Undoing<'_> {
         // An object that the undo has created again has a new id. The next run must not take it for a stranger's.
         for resource in restored.iter().filter(|resource| !left.contains(**resource)) {
             let state_dir = &session.request.state_dir;
-            if let Some(declared) =
-                undo.declared_state(resource).filter(|_| selection.cause != UndoCause::LockOut)
+            if selection.cause != UndoCause::LockOut
+                && let Some(declared) = undo.declared_state(resource)
                 && let Some(object) =
                     drift::ChangedObject::load(&session.context, state_dir, resource, declared)
                 && let Some(record) =
