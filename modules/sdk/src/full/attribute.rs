@@ -106,8 +106,8 @@ impl Type {
 
 /// The part of a resource that a field of a simple type stands for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place {
-    Own,
+pub(crate) enum FieldRole {
+    Attribute,
     Configuration,
     Output,
 }
@@ -119,7 +119,7 @@ pub struct Attribute {
     name: String,
     aliases: Vec<String>,
     kind: Type,
-    pub(crate) place: Place,
+    pub(crate) field_role: FieldRole,
     flags: wit::AttributeFlags,
     default: Option<Value>,
     role: Option<crate::Role>,
@@ -131,15 +131,15 @@ pub struct Attribute {
 impl Attribute {
     /// Creates an attribute of this type.
     pub fn new(name: &str, kind: Type) -> Self {
-        let (place, flags) = match kind {
-            Type::Origin => (Place::Configuration, wit::AttributeFlags::IDENTITY),
-            _ => (Place::Own, wit::AttributeFlags::empty()),
+        let (field_role, flags) = match kind {
+            Type::Origin => (FieldRole::Configuration, wit::AttributeFlags::IDENTITY),
+            _ => (FieldRole::Attribute, wit::AttributeFlags::empty()),
         };
         Self {
             name: name.into(),
             aliases: Vec::new(),
             kind,
-            place,
+            field_role,
             flags,
             default: None,
             role: None,
@@ -225,14 +225,14 @@ impl Attribute {
     /// Puts the field of a [`Simple`](crate::simple::Simple) type into the block `configuration`, which a
     /// manifest can write once for all resources of the type.
     pub fn configuration(mut self) -> Self {
-        self.place = Place::Configuration;
+        self.field_role = FieldRole::Configuration;
         self
     }
 
     /// Makes the field of a [`Simple`](crate::simple::Simple) type an output: `get` fills it, and no
     /// manifest sets it.
     pub fn output(mut self) -> Self {
-        self.place = Place::Output;
+        self.field_role = FieldRole::Output;
         self
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use super::order::claim_key;
 use super::simple_type::{ErasedType, Object};
 use super::{Need, Origin, require};
-use crate::attribute::Place;
+use crate::attribute::FieldRole;
 use crate::bindings::exports::runtime::module::definition::Description;
 use crate::parameters::{ParameterError, Source, SourceChild, Values, with_parameters};
 use crate::values::secret_slot;
@@ -35,10 +35,10 @@ impl Source for Fields<'_> {
     }
 
     fn read(&self, name: &str) -> Result<Option<String>, ParameterError> {
-        match self.erased.place_of(name) {
-            Place::Own => self.declaration.read(name),
-            Place::Output => Source::read(self.outputs, name),
-            Place::Configuration => match self.declaration.children(CONFIGURATION)?.first() {
+        match self.erased.role_of(name) {
+            FieldRole::Attribute => self.declaration.read(name),
+            FieldRole::Output => Source::read(self.outputs, name),
+            FieldRole::Configuration => match self.declaration.children(CONFIGURATION)?.first() {
                 Some(block) => block.parameters.read(name),
                 None => Ok(None),
             },
@@ -57,12 +57,15 @@ pub(super) fn is_absent(desired: &Values) -> bool {
 impl ErasedType {
     pub(super) fn attributes(&self) -> Vec<Attribute> {
         let ensure = Attribute::ensure::<Presence>().exported().doc("Existence of the object.");
-        self.fields_in(Place::Own).cloned().chain([ensure]).collect()
+        self.fields_in(FieldRole::Attribute).cloned().chain([ensure]).collect()
     }
 
     pub(super) fn blocks(&self) -> Vec<Block> {
-        let attributes: Vec<_> =
-            self.fields_in(Place::Configuration).cloned().map(Attribute::not_exported).collect();
+        let attributes: Vec<_> = self
+            .fields_in(FieldRole::Configuration)
+            .cloned()
+            .map(Attribute::not_exported)
+            .collect();
         if attributes.is_empty() {
             return Vec::new();
         }
@@ -75,7 +78,7 @@ impl ErasedType {
 
     pub(super) fn described_outputs(&self) -> Vec<Output> {
         let mut outputs = (self.table.describe_outputs)();
-        for field in self.fields_in(Place::Output) {
+        for field in self.fields_in(FieldRole::Output) {
             outputs.push(Output::new(field.name(), field.kind().clone()).doc(field.document()));
         }
         outputs
@@ -115,7 +118,7 @@ impl ErasedType {
     fn with_block(&self, mut error: DefinitionError) -> DefinitionError {
         if let DefinitionError::Invalid(diagnostics) = &mut error {
             for name in diagnostics.iter_mut().filter_map(|it| it.attribute.as_mut()) {
-                if self.place_of(name) == Place::Configuration {
+                if self.role_of(name) == FieldRole::Configuration {
                     *name = format!("{CONFIGURATION}[0].{name}");
                 }
             }
@@ -134,12 +137,16 @@ impl ErasedType {
         })
     }
 
-    /// Returns the fields in `place` that have a value, in their one spelling.
-    pub(super) fn values_in(&self, object: &dyn Object, place: Place) -> DefinitionResult<Values> {
+    /// Returns the fields in `field_role` that have a value, in their one spelling.
+    pub(super) fn values_in(
+        &self,
+        object: &dyn Object,
+        field_role: FieldRole,
+    ) -> DefinitionResult<Values> {
         let mut values = Values::new();
         for (name, value) in object.values()? {
             let value = (self.table.normalize)(name, value);
-            if !value.is_null() && self.place_of(name) == place {
+            if !value.is_null() && self.role_of(name) == field_role {
                 values.insert(name.to_owned(), value);
             }
         }
@@ -148,7 +155,7 @@ impl ErasedType {
 
     pub(super) fn footprint(&self, parameters: &Parameters) -> DefinitionResult<Footprint> {
         let mut identity = Vec::new();
-        for attribute in self.fields_in(Place::Own).filter(|field| field.is_identity()) {
+        for attribute in self.fields_in(FieldRole::Attribute).filter(|field| field.is_identity()) {
             let name = attribute.name();
             identity.push((name.to_owned(), self.resolve_export(name, parameters)?));
         }
@@ -156,7 +163,9 @@ impl ErasedType {
         // Objects with the same name can exist in several places.
         let mut names = Vec::new();
         let mut server = None;
-        for attribute in self.fields_in(Place::Configuration).filter(|field| field.is_identity()) {
+        for attribute in
+            self.fields_in(FieldRole::Configuration).filter(|field| field.is_identity())
+        {
             if *attribute.kind() == Type::Origin {
                 let origin: Origin = self.with_fields(parameters, &Values::new(), |fields| {
                     crate::attributes::required(fields, attribute.name())
@@ -194,8 +203,8 @@ impl ErasedType {
         }
 
         let is_header = effect.key.starts_with(b"header ");
-        let place = if is_header { Place::Configuration } else { Place::Own };
-        let secrets = self.fields_in(place).filter(|field| field.is_sensitive());
+        let field_role = if is_header { FieldRole::Configuration } else { FieldRole::Attribute };
+        let secrets = self.fields_in(field_role).filter(|field| field.is_sensitive());
         let qualifiers = secrets.map(|secret| Qualifier::Attribute(secret.name().to_owned()));
         qualifiers
             .map(|qualifier| Effect { qualifier: Some(qualifier), ..effect.clone() })
@@ -204,9 +213,9 @@ impl ErasedType {
 
     pub(super) fn compile(&self, parameters: &Parameters) -> DefinitionResult<Compiled<Values>> {
         let written = self.with_fields(parameters, &Values::new(), self.table.read)?;
-        let mut desired = self.values_in(&*written, Place::Own)?;
+        let mut desired = self.values_in(&*written, FieldRole::Attribute)?;
         desired.insert("ensure".to_owned(), Presence::required(parameters)?.as_str().into());
-        let configuration = self.values_in(&*written, Place::Configuration)?;
+        let configuration = self.values_in(&*written, FieldRole::Configuration)?;
         if !configuration.is_empty() {
             desired.insert(CONFIGURATION.to_owned(), configuration.into_iter().collect());
         }

@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use super::definition::is_absent;
 use super::simple_type::{ErasedType, Object};
 use super::{Error, Need, Result, host};
-use crate::attribute::Place;
+use crate::attribute::FieldRole;
 use crate::node::not_supported;
 use crate::parameters::{Values, with_parameters};
 use crate::values::masked;
@@ -45,7 +45,7 @@ struct Comparison {
     changes: Vec<Change>,
 }
 
-/// What the check of a [`Simple`](super::Simple) type passes to its change.
+/// The result of checking a [`Simple`](super::Simple) type, for its change.
 pub struct SimpleWork {
     /// The desired state, which also ends the dropped rights.
     desired: Values,
@@ -187,16 +187,16 @@ impl ErasedType {
         desired: &Values,
         found: &dyn Object,
     ) -> Result<Box<dyn Object>> {
-        let outputs = self.found_values(found, Place::Output)?;
+        let outputs = self.found_values(found, FieldRole::Output)?;
         self.object(desired, &outputs).map_err(|_| invalid_state())
     }
 
-    pub(super) fn found_values(&self, found: &dyn Object, place: Place) -> Result<Values> {
-        self.values_in(found, place).map_err(|_| invalid_value())
+    pub(super) fn found_values(&self, found: &dyn Object, field_role: FieldRole) -> Result<Values> {
+        self.values_in(found, field_role).map_err(|_| invalid_value())
     }
 
     fn has_output_fields(&self) -> bool {
-        self.fields_in(Place::Output).next().is_some()
+        self.fields_in(FieldRole::Output).next().is_some()
     }
 
     /// Returns the outputs of an object, if the type has any.
@@ -207,7 +207,7 @@ impl ErasedType {
         }
 
         let mut outputs = found.outputs()?;
-        for (name, value) in self.found_values(found, Place::Output)? {
+        for (name, value) in self.found_values(found, FieldRole::Output)? {
             outputs[name] = value;
         }
         Ok(Some(outputs))
@@ -222,8 +222,10 @@ impl ErasedType {
             declared.get()?
         };
 
-        let values =
-            found.as_deref().map(|found| self.found_values(found, Place::Own)).transpose()?;
+        let values = found
+            .as_deref()
+            .map(|found| self.found_values(found, FieldRole::Attribute))
+            .transpose()?;
         let mut changes = self.changes(desired, values.as_ref(), precedes_removal)?;
         if found.is_some() && !is_absent(desired) && !precedes_removal {
             let problems = self.declaration(desired)?.problems()?.join(", ");
@@ -252,7 +254,7 @@ impl ErasedType {
         }
 
         let mut changes = Vec::new();
-        for attribute in self.fields_in(Place::Own) {
+        for attribute in self.fields_in(FieldRole::Attribute) {
             let name = attribute.name();
             let is_name = attribute.is_identity() && !self.table.unnaming.contains(&name);
             let is_volatile = precedes_removal && self.table.volatile.contains(&name);

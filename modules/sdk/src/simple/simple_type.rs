@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::lifecycle::SimpleWork;
 use super::{Need, Order, Result, Simple, host};
-use crate::attribute::Place;
+use crate::attribute::FieldRole;
 use crate::bindings::exports::runtime::module::definition::Description;
 use crate::parameters::Values;
 use crate::processes::Command;
@@ -136,15 +136,15 @@ impl ErasedType {
         Self { table, fields: (table.fields)() }
     }
 
-    pub(super) fn fields_in(&self, place: Place) -> impl Iterator<Item = &Attribute> {
-        self.fields.iter().filter(move |field| field.place == place)
+    pub(super) fn fields_in(&self, field_role: FieldRole) -> impl Iterator<Item = &Attribute> {
+        self.fields.iter().filter(move |field| field.field_role == field_role)
     }
 
-    pub(super) fn place_of(&self, name: &str) -> Place {
+    pub(super) fn role_of(&self, name: &str) -> FieldRole {
         self.fields
             .iter()
             .find(|field| field.name() == name)
-            .map_or(Place::Own, |field| field.place)
+            .map_or(FieldRole::Attribute, |field| field.field_role)
     }
 
     pub(super) fn needs(&self) -> &'static [Need] {

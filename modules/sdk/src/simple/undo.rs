@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use super::definition::is_absent;
 use super::simple_type::{ErasedType, Object};
 use super::{Error, Need, Result};
-use crate::attribute::Place;
+use crate::attribute::FieldRole;
 use crate::parameters::Values;
 use crate::undo::Step;
 use crate::{Change, log};
@@ -62,7 +62,7 @@ impl ErasedType {
         found: &dyn Object,
         changes: &[Change],
     ) -> Option<String> {
-        for attribute in self.fields_in(Place::Own) {
+        for attribute in self.fields_in(FieldRole::Attribute) {
             let name = attribute.name();
             let change = changes.iter().find(|change| change.attribute == name);
             if attribute.is_sensitive() {
@@ -86,7 +86,7 @@ impl ErasedType {
             return self.undo_steps(desired, self.declaration(desired)?.get()?.as_deref(), None);
         }
 
-        let mut changed = self.found_values(found, Place::Own)?;
+        let mut changed = self.found_values(found, FieldRole::Attribute)?;
         changed.extend(desired.clone());
         self.undo_steps(desired, Some(found), Some(&*self.with_outputs(&changed, found)?))
     }
@@ -104,9 +104,10 @@ impl ErasedType {
             return record(|| created.delete());
         };
 
-        let mut values = self.found_values(earlier, Place::Own)?;
+        let mut values = self.found_values(earlier, FieldRole::Attribute)?;
         let mut restored = desired.clone();
-        for attribute in self.fields_in(Place::Own).filter(|field| !field.is_sensitive()) {
+        for attribute in self.fields_in(FieldRole::Attribute).filter(|field| !field.is_sensitive())
+        {
             let name = attribute.name();
             match values.remove_entry(name) {
                 Some(entry) => restored.extend([entry]),
