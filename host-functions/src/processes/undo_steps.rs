@@ -18,12 +18,14 @@ impl wit::Host for HostContext {
             Operation::Change,
             format_args!("{} steps", steps.len()),
         ))?;
+
         if steps.len() > MAX_STEPS {
             return Err(HostCallError::TooLarge(format!("an undo has at most {MAX_STEPS} steps")));
         }
         if self.permissions().holds_data {
             return Ok(false);
         }
+
         let mut actions = Vec::new();
         for step in steps {
             actions.push(match step {
@@ -44,6 +46,7 @@ impl wit::Host for HostContext {
                 }
             });
         }
+
         // An undo takes the newest action first.
         actions.reverse();
         self.record_actions(actions).map(|()| true)

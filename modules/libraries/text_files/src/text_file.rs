@@ -413,17 +413,20 @@ impl<T: TextFileType> TextEdit<T> {
         {
             return Err(unchanged(diagnostic.clone()));
         }
+
         let file = T::file(desired);
         let ownership = T::ownership(desired);
         let text = file.read()?;
         let path = file.path;
         let exists = text.is_some();
         let text = text.unwrap_or_default();
+
         let edited = match T::edit(desired, &text) {
             Err(_) if !exists && !file.create => None,
             edited => Some(edited.map_err(unchanged)?),
         };
         let changes_text = edited.as_ref() != Some(&text);
+
         let ownership =
             match ownership.owner.or(ownership.group).is_some() || ownership.mode.is_some() {
                 // Owner and mode belong to the file, which the removal of a part leaves in place.
@@ -431,6 +434,7 @@ impl<T: TextFileType> TextEdit<T> {
                 true if exists || changes_text => ownership.changes(observe(path)?.as_ref())?,
                 _ => Vec::new(),
             };
+
         let overridden = match (Reader::of(path), &edited) {
             (Some(reader), Some(edited)) => {
                 let declares = |assignment: &Assignment| T::declares(desired, assignment);
@@ -441,6 +445,7 @@ impl<T: TextFileType> TextEdit<T> {
             }
             _ => None,
         };
+
         let validation = match file.validate {
             _ if !changes_text => None,
             Some(program) => Some(program.validation(path)),
