@@ -71,9 +71,10 @@ impl HostContext {
         for (name, value) in &request.headers {
             let count = request.headers.iter().filter(|(it, _)| dashed(it) == dashed(name)).count();
             if value.slots().any(is_configuration_slot) && (count > 1 || !value.is_credential()) {
-                return Err(HostCallError::invalid(
-                    "a credential must be alone in its header, after at most a word such as `Bearer`",
-                ));
+                return Err(HostCallError::invalid(format!(
+                    "a token must be alone in its header, or follow `{}`",
+                    crate::secrets::text::TOKEN_SCHEMES.join("`, `")
+                )));
             }
         }
         Ok(request)

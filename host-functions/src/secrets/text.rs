@@ -18,8 +18,10 @@ const MAX_PARTS: usize = 256;
 /// Maximum length of the text before a sensitive value that is encoded with it.
 const MAX_PREFIX_BYTES: usize = 256;
 
-/// Maximum length of the text before a credential.
-const MAX_SCHEME_BYTES: usize = 24;
+/// The only texts that can stand before a token in its header, in any case. With a free text, a
+/// module could have the server cut or decode the token, and repeat the result unnoticed.
+pub(crate) const TOKEN_SCHEMES: [&str; 7] =
+    ["Bearer ", "Token ", "Token token=", "ApiKey ", "Bot ", "SSWS ", "PVEAPIToken="];
 
 /// Maximum length of the user in basic authentication with a credential.
 const MAX_USER_BYTES: usize = 64;
@@ -71,17 +73,23 @@ impl GuestText {
         Self::Sensitive(vec![(String::new(), part)], String::new())
     }
 
-    /// Returns true for one secret after at most a word such as `Bearer`, or in basic authentication.
-    /// With a longer text before it, a server could cut the secret off, and repeat the rest unnoticed.
+    /// Returns true for one secret that is alone, follows one of [`TOKEN_SCHEMES`], or is the password
+    /// of basic authentication.
     pub(crate) fn is_credential(&self) -> bool {
-        let Self::Sensitive(parts, _) = self else { return false };
+        let Self::Sensitive(parts, after) = self else { return false };
         let [(before, SecretPart { encoding, prefix, .. })] = &parts[..] else { return false };
+
         let is_usual = match encoding {
-            SecretEncoding::Raw => prefix.is_empty(),
-            SecretEncoding::Base64 => prefix.ends_with(':') && prefix.len() <= MAX_USER_BYTES,
+            SecretEncoding::Raw => {
+                let has_scheme = TOKEN_SCHEMES.iter().any(|name| name.eq_ignore_ascii_case(before));
+                prefix.is_empty() && (before.is_empty() || has_scheme)
+            }
+            SecretEncoding::Base64 => {
+                before == "Basic " && prefix.ends_with(':') && prefix.len() <= MAX_USER_BYTES
+            }
             _ => false,
         };
-        is_usual && before.len() <= MAX_SCHEME_BYTES
+        is_usual && after.is_empty()
     }
 
     /// Returns the text, or `None` if a part is sensitive.
@@ -254,11 +262,16 @@ mod tests {
             (vec![part(&"A".repeat(200), SecretEncoding::Raw, "")], false),
             (vec![part("Basic ", SecretEncoding::Base64, "ann")], false),
             (vec![part("", SecretEncoding::Raw, "AAAA")], false),
-            (vec![bearer.clone(), bearer], false),
+            (vec![part("token ", SecretEncoding::Raw, "")], true),
+            (vec![part("", SecretEncoding::Raw, "")], true),
+            (vec![part("Basic ", SecretEncoding::Raw, "")], false),
+            (vec![part("Bearer ", SecretEncoding::Base64, "ann:")], false),
+            (vec![bearer.clone(), bearer.clone()], false),
         ] {
             let text = GuestText::Sensitive(parts, String::new());
             assert_eq!(text.is_credential(), expected, "{text:?}");
         }
+        assert!(!GuestText::Sensitive(vec![bearer], "Ong=".into()).is_credential());
     }
 
     #[test]
