@@ -29,6 +29,14 @@ pub(crate) fn check_description(description: &Description) -> Result<(), String>
     if !attribute.is_some_and(|attribute| attribute.identity && attribute.required) {
         return Err("the server must be a required identity attribute of `configuration`".into());
     }
+    let names_server =
+        |request: &Capability| request.interface == "http" && !lacks_server(&request.scope);
+    if description.capabilities.iter().any(names_server) {
+        return Err(
+            "the manifest names the server, so a request has only a method and a path".into()
+        );
+    }
+
     // Servers repeat other headers, such as `X-Request-Id`, in their answers.
     let names =
         description.capabilities.iter().filter_map(|it| it.action.strip_prefix(HEADER_OF_SERVER));
