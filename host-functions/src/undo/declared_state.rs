@@ -24,13 +24,36 @@ pub struct DeclaredState {
     /// Stable id of the object, if it exists and its type has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stable_id: Option<String>,
+    /// Digest of all that the module has observed after the change, also of undeclared attributes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed: Option<String>,
     /// Forms in which the module may use the credentials.
     pub secret_limit: Option<SecretLimit>,
     /// By slot. The recorded steps of the undo have these values anyway.
     credentials: BTreeMap<String, TextOrBytes>,
 }
 
+/// The changes of one resource whose objects only its foreign module can read.
+pub struct ForeignChange<'l> {
+    /// Address of the resource.
+    pub resource: &'l str,
+    /// The module that has named the steps of the undo.
+    pub module: &'l RecordedModule,
+    /// The state after each change, oldest first. A replacement has two, and a killed run may have none.
+    pub states: &'l [DeclaredState],
+    /// True if an earlier attempt at the undo has made some of the steps.
+    pub is_partly_undone: bool,
+}
+
 impl DeclaredState {
+    /// Adds this state to those of its resource. A refresh repeats the last one, and observes nothing.
+    pub(super) fn add_to(mut self, states: &mut Vec<Self>) {
+        if let Some(last) = states.pop_if(|last| last.desired == self.desired) {
+            self.observed = self.observed.or(last.observed);
+        }
+        states.push(self);
+    }
+
     /// Returns false if the policy has withdrawn a secret that the module would get for its comparison.
     pub(super) fn is_allowed<'l>(
         &self,
@@ -73,9 +96,14 @@ impl HostContext {
         self.slots_of_undo.get_or_insert_default().extend(slots.map(str::to_owned));
     }
 
-    /// Records that the object has reached the `desired` state.
+    /// Records that the module has changed the object towards the `desired` state.
     /// Does nothing unless a third-party module has named the steps of an undo.
-    pub fn record_declared_state(&self, desired: &str, stable_id: Option<&str>) {
+    pub fn record_declared_state(
+        &self,
+        desired: &str,
+        stable_id: Option<&str>,
+        observed: Option<String>,
+    ) {
         let (Some(slots_of_undo), false) = (&self.slots_of_undo, self.permissions().grant.builtin)
         else {
             return;
@@ -87,6 +115,7 @@ impl HostContext {
             module: self.recorded_module(),
             desired: desired.to_owned(),
             stable_id: stable_id.map(str::to_owned),
+            observed,
             secret_limit: self.permissions().secret_limit.clone(),
             credentials,
         };

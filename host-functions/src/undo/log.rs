@@ -233,7 +233,9 @@ pub struct Log {
     /// By resource.
     pub(super) foreign: BTreeMap<String, ForeignResource>,
     /// By resource.
-    pub(super) declared: BTreeMap<String, DeclaredState>,
+    pub(super) declared: BTreeMap<String, Vec<DeclaredState>>,
+    /// Resources of which an undo has made an action.
+    pub(super) partly_undone: BTreeSet<String>,
     /// Resources that have run a program or sent a request, and have named no step that rolls it back.
     irreversible: BTreeSet<String>,
 }
@@ -312,7 +314,7 @@ impl Log {
                     validators.insert(resource, validator);
                 }
                 Ok(UndoEntry::Declared { resource, state }) => {
-                    drop(declared.insert(resource, state))
+                    state.add_to(declared.entry(resource).or_default())
                 }
                 Ok(UndoEntry::Leaver(resource)) => drop(leavers.insert(resource)),
                 Ok(UndoEntry::Revoker(resource)) => drop(revokers.insert(resource)),
@@ -334,7 +336,8 @@ impl Log {
                 irreversible.remove(resource);
             }
         }
-        actions.retain(|(index, ..)| !done.contains(index));
+        let undone = actions.extract_if(.., |(index, ..)| done.contains(index));
+        let partly_undone = undone.map(|(_, resource, _)| resource).collect();
         let unfinished = || {
             UndoAction::Irreversible(
                 "its package manager did not finish, and may have changed packages".to_owned(),
@@ -356,6 +359,7 @@ impl Log {
             own_login,
             foreign,
             declared,
+            partly_undone,
             irreversible,
         })
     }

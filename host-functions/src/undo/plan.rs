@@ -136,9 +136,10 @@ impl Undo {
         cause: UndoCause,
         interrupted: Option<&Log>,
     ) -> Self {
-        log.declared.retain(|resource, declared| {
+        log.declared.retain(|resource, states| {
             let own = log.actions.iter().filter(|(_, other, _)| other == resource);
-            declared.is_allowed(policy, resource, own.filter_map(|(.., action)| action.secrets()))
+            let secrets = own.filter_map(|(.., action)| action.secrets());
+            states.iter().all(|state| state.is_allowed(policy, resource, secrets.clone()))
         });
 
         let (denied_files, denied) = policy.denied();
@@ -294,31 +295,34 @@ impl Undo {
         }
     }
 
-    /// Returns the state in which the run has left an object that only its module can read.
-    pub fn declared_state(&self, resource: &str) -> Option<&super::DeclaredState> {
-        self.log.declared.get(resource)
+    /// Returns the states in which the run has left the objects that only their module can read, oldest first.
+    pub fn declared_states(&self, resource: &str) -> &[super::DeclaredState] {
+        self.log.declared.get(resource).map_or(&[], Vec::as_slice)
     }
 
     /// Keeps each object that only its module can read, unless `has_drifted` answers `Some(false)` for its resource.
     pub fn keep_drifted_objects(
         &mut self,
-        has_drifted: impl Fn(&str, Option<&super::DeclaredState>) -> Option<bool>,
+        has_drifted: impl Fn(&super::ForeignChange<'_>) -> Option<bool>,
     ) {
         let mut answers = BTreeMap::new();
         for step in self.steps.iter_mut().filter(|step| step.is_change()) {
             let LogPosition::Action(index) = step.source else { continue };
             let (_, resource, action) = &self.log.actions[index];
-            let needs_module = match action {
-                UndoAction::Send(request) => !request.module.is_builtin,
-                UndoAction::Undo(command) => {
-                    command.confined.is_some() && !command.module.is_builtin
-                }
-                _ => false,
+            let module = match action {
+                UndoAction::Send(request) => &request.module,
+                UndoAction::Undo(command) if command.confined.is_some() => &command.module,
+                _ => continue,
             };
-            if !needs_module {
+            if module.is_builtin {
                 continue;
             }
-            let ask = || has_drifted(resource, self.log.declared.get(resource));
+
+            let ask = || {
+                let states = self.log.declared.get(resource).map_or(&[][..], Vec::as_slice);
+                let is_partly_undone = self.log.partly_undone.contains(resource);
+                has_drifted(&super::ForeignChange { resource, module, states, is_partly_undone })
+            };
             let reason = match answers.entry(resource).or_insert_with(ask) {
                 Some(false) => continue,
                 Some(true) => CHANGED_SINCE,

@@ -48,6 +48,12 @@ fn declared_type_takes_server_from_manifest() {
 
 #[test]
 #[ignore = "needs root"]
+fn undo_of_requests_spares_what_others_have_changed() {
+    run_script(include_str!("servers/objects.sh"));
+}
+
+#[test]
+#[ignore = "needs root"]
 fn file_comes_from_s3() {
     run_script(include_str!("servers/s3.sh"));
 }

@@ -6,9 +6,12 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use host_functions::HostContext;
-use host_functions::undo::{DeclaredState, Undo};
-use runtime_engine::{Attempt, CheckResult, InSyncReading, LifecycleContext, on_large_stack};
+use host_functions::undo::{DeclaredState, ForeignChange, Undo};
+use runtime_engine::{
+    Attempt, CheckResult, InSyncReading, LifecycleContext, ValidatedState, on_large_stack,
+};
 use runtime_model::canonical::CanonicalJson;
+use runtime_model::digest::AssetDigest;
 use runtime_model::ids::ResourceId;
 use runtime_state::journal::ResourceRecord;
 use serde_json::Value as Json;
@@ -18,22 +21,77 @@ use crate::context::RunContext;
 use crate::removals::stored_modules;
 use crate::resolve::permissions;
 
+/// Returns the form in which the undo log keeps an observed state.
+pub(crate) fn digest_of_observed(observed: &CanonicalJson) -> String {
+    AssetDigest::of(observed.text().as_bytes()).to_string()
+}
+
 /// Has `undo` keep each object that differs from what the run has left.
-pub(super) fn keep_changed_objects(undo: &mut Undo, context: &RunContext, state_dir: &Path) {
-    undo.keep_drifted_objects(|resource, declared| {
-        ChangedObject::load(context, state_dir, resource, declared?)?.has_drifted()
+///
+/// With `is_resumed`, a killed undo has itself changed some objects. Only their ids are compared.
+pub(super) fn keep_changed_objects(
+    undo: &mut Undo,
+    context: &RunContext,
+    state_dir: &Path,
+    is_resumed: bool,
+) {
+    undo.keep_drifted_objects(|change| {
+        if is_resumed && change.is_partly_undone {
+            has_other_object(context, state_dir, change)
+        } else {
+            any_object(context, state_dir, change, ChangedObject::has_drifted)
+        }
     });
 }
 
 /// Has `undo` keep only the objects that somebody has put in the place of those of the run.
 pub(super) fn keep_other_objects(undo: &mut Undo, context: &RunContext, state_dir: &Path) {
-    undo.keep_drifted_objects(|resource, declared| {
-        let Some(declared) = declared else { return Some(false) };
-        match ChangedObject::load(context, state_dir, resource, declared) {
-            Some(object) => object.is_displaced(),
-            None => declared.stable_id.is_none().then_some(false),
+    undo.keep_drifted_objects(|change| has_other_object(context, state_dir, change));
+}
+
+/// Returns true if an object with another stable id has the name of one that `change` has left.
+fn has_other_object(
+    context: &RunContext,
+    state_dir: &Path,
+    change: &ForeignChange<'_>,
+) -> Option<bool> {
+    let digest = change.module.digest.parse().ok()?;
+    let id: ResourceId = change.resource.parse().ok()?;
+    let has_stable_id = match stored_modules::read(&id.type_name, digest, context, state_dir) {
+        Some(admitted) => admitted.module.description().selectors.stable_id.is_some(),
+        // A provider, or a module that this node cannot run.
+        None => change.states.iter().any(|state| state.stable_id.is_some()),
+    };
+
+    if has_stable_id {
+        any_object(context, state_dir, change, ChangedObject::is_displaced)
+    } else {
+        Some(false)
+    }
+}
+
+/// Returns true if `test` holds for an object that `change` has left. `None` if the module cannot tell.
+///
+/// A replacement under another name leaves two: the new object, and the absence of the old one.
+fn any_object<'c>(
+    context: &'c RunContext,
+    state_dir: &Path,
+    change: &ForeignChange<'c>,
+    test: impl Fn(&ChangedObject<'c>) -> Option<bool>,
+) -> Option<bool> {
+    let mut tested_claims = Vec::new();
+    for declared in change.states.iter().rev() {
+        let object = ChangedObject::load(context, state_dir, change.resource, declared)?;
+        let claims = &object.validated.footprint.claims;
+        if tested_claims.contains(claims) {
+            continue;
         }
-    });
+        if test(&object)? {
+            return Some(true);
+        }
+        tested_claims.push(claims.clone());
+    }
+    (!tested_claims.is_empty()).then_some(false)
 }
 
 /// An object that a run has changed, with the module that has changed it.
@@ -42,6 +100,8 @@ pub(super) struct ChangedObject<'c> {
     id: ResourceId,
     declared: &'c DeclaredState,
     admitted: AdmittedModule,
+    desired: CanonicalJson,
+    validated: ValidatedState,
 }
 
 impl<'c> ChangedObject<'c> {
@@ -55,7 +115,9 @@ impl<'c> ChangedObject<'c> {
         let id: ResourceId = resource.parse().ok()?;
         let digest = declared.module.digest.parse().ok()?;
         let admitted = stored_modules::read(&id.type_name, digest, context, state_dir)?;
-        Some(Self { context, id, declared, admitted })
+        let desired = CanonicalJson::from_canonical(declared.desired.as_str());
+        let validated = on_large_stack(|| admitted.module.validate(&desired.json())).ok()?;
+        Some(Self { context, id, declared, admitted, desired, validated })
     }
 
     pub(super) fn id(&self) -> &ResourceId {
@@ -65,11 +127,16 @@ impl<'c> ChangedObject<'c> {
     /// Returns true if the object differs from what the run has left, or another one has its name.
     /// `None` if the module cannot tell, for example because it needs a secret that the log does not have.
     fn has_drifted(&self) -> Option<bool> {
-        let desired = CanonicalJson::from_canonical(self.declared.desired.as_str());
-        match self.check(&desired)? {
-            CheckResult::InSync(InSyncReading { outputs, .. }) => {
-                let expected = self.declared.stable_id.as_deref();
-                Some(expected.is_some() && self.stable_id_in(outputs.as_ref()) != expected)
+        match self.check(&self.desired)? {
+            CheckResult::InSync(InSyncReading { outputs, observed, .. }) => {
+                let id = self.declared.stable_id.as_deref();
+                let is_other = id.is_some() && self.stable_id_in(outputs.as_ref()) != id;
+
+                // The steps would also overwrite an attribute that the manifest does not declare.
+                let digests = self.declared.observed.as_ref().zip(observed);
+                let is_edited =
+                    digests.is_some_and(|(left, found)| *left != digest_of_observed(&found));
+                Some(is_other || is_edited)
             }
             CheckResult::NeedsApply(_) => Some(true),
             CheckResult::Skipped(_) | CheckResult::CannotPlan(_) => None,
@@ -78,18 +145,13 @@ impl<'c> ChangedObject<'c> {
 
     /// Returns true if an object with another stable id has its name. `None` if the module cannot tell.
     fn is_displaced(&self) -> Option<bool> {
-        if self.admitted.module.description().selectors.stable_id.is_none() {
-            return Some(false);
-        }
-
-        let found =
-            match self.check(&CanonicalJson::from_canonical(self.declared.desired.as_str()))? {
-                CheckResult::InSync(reading) => {
-                    self.stable_id_in(reading.outputs.as_ref()).map(str::to_owned)
-                }
-                CheckResult::NeedsApply(needed) => needed.stable_id,
-                CheckResult::Skipped(_) | CheckResult::CannotPlan(_) => return None,
-            };
+        let found = match self.check(&self.desired)? {
+            CheckResult::InSync(reading) => {
+                self.stable_id_in(reading.outputs.as_ref()).map(str::to_owned)
+            }
+            CheckResult::NeedsApply(needed) => needed.stable_id,
+            CheckResult::Skipped(_) | CheckResult::CannotPlan(_) => return None,
+        };
         Some(found.is_some() && found != self.declared.stable_id)
     }
 
@@ -109,9 +171,10 @@ impl<'c> ChangedObject<'c> {
         outputs?[self.admitted.module.description().selectors.stable_id.as_ref()?].as_str()
     }
 
+    /// Compares the object with `desired`. The module keeps the effects of the recorded change, so that
+    /// its credentials reach no other server.
     fn check(&self, desired: &CanonicalJson) -> Option<CheckResult> {
-        let Self { context, id, declared, admitted } = self;
-        let validated = on_large_stack(|| admitted.module.validate(&desired.json())).ok()?;
+        let Self { context, id, declared, admitted, validated, .. } = self;
         let effects = &validated.footprint.effects;
 
         let limits = permissions::limits_for(admitted, &validated.semantics, None);

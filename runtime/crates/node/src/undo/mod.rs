@@ -9,6 +9,7 @@ mod drift;
 pub(crate) mod newest;
 mod policy;
 
+pub(crate) use drift::digest_of_observed;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -187,13 +188,15 @@ impl Work for Undoing<'_> {
         let pass = if starts_with_login { UndoPass::Login } else { UndoPass::Whole };
         let mut undo = self.selection.plan(session.state.view(), &session.context, pass)?;
 
-        // A killed undo has itself changed the objects. And nobody has had the time to edit what a run rolls back at once.
+        // Nobody has had the time to edit what a run rolls back at once.
         // After a lock-out, a module that hangs in this comparison would keep the operator out, so it waits for the login.
         let state_dir = &session.request.state_dir;
-        let is_later = self.selection.interrupted.is_none() && self.selection.newer.is_some();
+        let is_resumed = self.selection.interrupted.is_some();
         match self.selection.cause {
             UndoCause::LockOut => {}
-            _ if is_later => drift::keep_changed_objects(&mut undo, &session.context, state_dir),
+            _ if self.selection.newer.is_some() => {
+                drift::keep_changed_objects(&mut undo, &session.context, state_dir, is_resumed);
+            }
             _ => drift::keep_other_objects(&mut undo, &session.context, state_dir),
         }
 
@@ -357,7 +360,7 @@ impl Work for Undoing<'_> {
         for resource in restored.iter().filter(|resource| !left.contains(**resource)) {
             let state_dir = &session.request.state_dir;
             if selection.cause != UndoCause::LockOut
-                && let Some(declared) = undo.declared_state(resource)
+                && let Some(declared) = undo.declared_states(resource).first()
                 && let Some(object) =
                     drift::ChangedObject::load(&session.context, state_dir, resource, declared)
                 && let Some(record) =

@@ -17,6 +17,7 @@ use crate::apply::gate::open_gate;
 use crate::apply::verdict::FailureVerdict;
 use crate::apply::{journal_action, verdict};
 use crate::ending::Ending;
+use crate::undo::digest_of_observed;
 
 /// A change that the module has made and verified.
 struct Converged {
@@ -53,10 +54,6 @@ impl ResourceTurn<'_> {
 
         self.record_for_undo(attempt);
         let result = self.apply_and_verify(attempt, &context).await;
-        if let Ok(Converged { outcome, .. }) = &result {
-            let id = outcome.outputs.as_ref().and_then(|outputs| self.stable_id_in(outputs));
-            attempt.host().record_declared_state(self.resolved.desired.text(), id);
-        }
         self.created.paths.extend(attempt.host().end_change());
 
         let is_handled = result.as_ref().is_ok_and(|converged| converged.outcome.handled_refresh);
@@ -106,6 +103,11 @@ impl ResourceTurn<'_> {
         let applied = attempt.apply(context).await;
         let outcome = self.answer_of(ReportedPhase::Apply, applied, attempt)?;
 
+        // An undo must know the id of the object, also if the verification fails.
+        let desired = self.resolved.desired.text();
+        let id = outcome.outputs.as_ref().and_then(|outputs| self.stable_id_in(outputs));
+        attempt.host().record_declared_state(desired, id, None);
+
         let verified = attempt.verify(context).await;
         let observed = match self.answer_of(ReportedPhase::Verify, verified, attempt)? {
             Verification::Converged(observed) => observed,
@@ -116,6 +118,11 @@ impl ResourceTurn<'_> {
 
         self.check_id(outcome.outputs.as_ref())
             .map_err(|error| self.failed_call(ReportedPhase::Apply, error.into(), attempt))?;
+        attempt.host().record_declared_state(
+            desired,
+            id,
+            observed.as_ref().map(digest_of_observed),
+        );
         Ok(Converged { outcome, observed })
     }
 

@@ -1,0 +1,143 @@
+runtime module new object
+cat > object/src/lib.rs << 'END'
+use runtime_sdk::simple::*;
+
+/// An object of a test server.
+#[derive(Resource, Clone)]
+#[resource(name = "object")]
+struct Object {
+    /// Its name.
+    #[attribute(identity)]
+    name: String,
+    /// Its text.
+    text: Option<String>,
+    /// Another text.
+    note: Option<String>,
+    /// Its number.
+    #[attribute(output)]
+    id: Option<String>,
+    /// The server.
+    server: Origin,
+    /// Its token.
+    #[attribute(configuration)]
+    token: Secret,
+}
+
+impl Object {
+    fn request(&self, method: &str) -> Request {
+        self.server.request(method, &format!("/{}", self.name)).bearer(&self.token)
+    }
+}
+
+impl Simple for Object {
+    const NEEDS: &[Need] =
+        &[Need::http_read("GET /*"), Need::http_change("* /*"), Need::token("Authorization")];
+
+    fn rules() -> Rules {
+        Rules::new().stable_id("id").replace("name")
+    }
+
+    fn get(&self) -> Result<Option<Self>> {
+        let found = self.request("GET").read_json::<[Option<String>; 3]>()?;
+        Ok(found.map(|[id, text, note]| Self { id, text, note, ..self.clone() }))
+    }
+
+    fn set(&self, _found: Option<&Self>) -> Result<()> {
+        self.request("PUT").json(&[&self.text, &self.note])?.change()
+    }
+
+    fn delete(&self) -> Result<()> {
+        self.request("DELETE").change()
+    }
+}
+END
+CARGO_TARGET_DIR=$BUILDS runtime module build object -o object.wasm
+
+# Each object is a file `ID TEXT NOTE` in the directory of the port. Before a change, the server runs `hook`.
+cat > server.py << 'END'
+import http.server, itertools, json, pathlib, subprocess, sys
+
+port, ids = sys.argv[1], itertools.count(1)
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        print(self.headers["Authorization"], flush=True)
+        path = pathlib.Path(port + self.path)
+        found = path.read_text().split() if path.is_file() else None
+        if self.command != "GET":
+            subprocess.run(["sh", "hook", self.command + self.path])
+        if self.command == "PUT":
+            new = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            found = found or [str(next(ids)), "-", "-"]
+            path.write_text(f"{found[0]} {(new[0] or found[1]).lower()} {new[1] or found[2]}")
+        elif self.command == "DELETE":
+            path.unlink(missing_ok=True)
+        self.send_response(200 if found else 404)
+        self.end_headers()
+        self.wfile.write(json.dumps(found).encode())
+
+    do_PUT = do_DELETE = do_GET
+
+http.server.ThreadingHTTPServer(("127.0.0.1", int(port)), Handler).serve_forever()
+END
+
+scenario() {
+    token=unused
+    for port in 3001 3002; do
+        python3 server.py $port >> $port.log 2> /dev/null &
+        wait_for 127.0.0.1:$port
+    done
+
+    begin() { rm -rf state 3001 3002; mkdir 3001 3002; : > hook; : > 3001.log; }
+    # Each argument is `ADDRESS NAME TEXT PORT`. The token of a server is `token-PORT`.
+    site() {
+        printf '%s\n' 'manifest {' 'name = "site"' 'removed = "delete"' '}' 'variable "token" {}' \
+            'module "object" { source = "./object.wasm" }' > site.hcl
+        for resource; do
+            read -r address name text port <<< "$resource"
+            printf '%s\n' "resource \"object\" \"$address\" {" "name = \"$name\"" "text = \"$text\"" 'configuration {' \
+                "server = \"http://127.0.0.1:$port\"" "token = sensitive(\"token-$port\")" '}' '}' >> site.hcl
+        done
+    }
+    holds() { [ "$(cut -d ' ' -f 2- "3001/$1")" = "$2" ]; }
+    kill_at() { echo "[ \$1 != $1 ] || { : > hook; pkill -9 -x runtime; }" > hook; }
+
+    site 'a a one 3001' 'b b one 3002'
+    suggest
+
+    : An undo keeps an edit of an attribute that the manifest omits.
+    begin; echo 90 old old > 3001/a
+    site 'a a new 3001'; exits 0 apply
+    exits 0 undo; holds a 'old old'
+    exits 0 apply; echo 90 new edited > 3001/a
+    exits 3 undo; holds a 'new edited'
+
+    : So does an undo that continues a killed one.
+    begin; site 'a a one 3001' 'b b one 3001' 'c c one 3001'; exits 0 apply
+    sed -i s/one/edited/ 3001/a; kill_at DELETE/b
+    exits 137 undo
+    undo || true; holds a 'edited -'
+
+    : An undo keeps an object that has taken the old name of a replaced one.
+    begin; site 'a a one 3001'; exits 0 apply
+    site 'a b one 3001'; exits 0 apply
+    exits 0 undo; holds a 'one -'; [ ! -e 3001/b ]
+    exits 0 apply; echo 90 precious - > 3001/a
+    exits 3 undo; holds a 'precious -'
+
+    : A rollback compares the id of an object whose verification has failed.
+    begin; site 'a a UPPER 3001'
+    apply --undo-on-failure || true; [ ! -e 3001/a ]
+    site 'a a UPPER 3001' 'z z one 3001'
+    echo '[ $1 != PUT/z ] || { until [ -e 3001/a ]; do sleep 0.1; done; sleep 2; echo 90 precious - > 3001/a; }' > hook
+    apply --undo-on-failure || true; holds a 'precious -'
+
+    : No move, undo or recovery sends the token of one server to the other.
+    begin; site 'a a one 3001'; exits 0 apply
+    site 'a a one 3002'; apply || true
+    undo || true
+    site 'a a one 3001' 'b b one 3001'; kill_at PUT/b; exits 137 apply
+    site 'a a one 3001' 'b b one 3002'; apply || true
+    [ "$(sort -u 3001.log)" = 'Bearer token-3001' ]
+}
+isolated
