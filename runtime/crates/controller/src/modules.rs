@@ -40,15 +40,15 @@ pub(super) struct LoadedModules {
     pub(super) providers: ProvidersByType,
     /// Bytes of each component, for the bundle.
     pub(super) bytes: BTreeMap<ComponentDigest, ModuleContent>,
-    /// Modules that come from files, by name.
+    /// Modules of the `module` blocks, by name.
     files: BTreeMap<String, ModuleFile>,
 }
 
 struct ModuleFile {
     digest: ComponentDigest,
     path: String,
-    /// Position of the `module` block. `None` for the command line.
-    span: Option<SourceSpan>,
+    /// Position of the `module` block.
+    span: SourceSpan,
 }
 
 /// Returns the path of a module's file, and its entry in the lock file if it comes from a registry.
@@ -146,9 +146,7 @@ impl LoadedModules {
                     .hint(format!("write `--module {serves}=…`"))
                     .into());
             }
-            let digest = modules.add(loaded, ModuleContent::Foreign(bytes.into()));
-            let path = path.display().to_string();
-            modules.files.insert(serves, ModuleFile { digest, path, span: None });
+            modules.add(loaded, ModuleContent::Foreign(bytes.into()));
         }
         Ok(modules)
     }
@@ -170,6 +168,10 @@ impl LoadedModules {
         let mut size = 0;
         for block in blocks() {
             let Some(source @ (origin, span)) = &block.source else { continue };
+            // `--module` and `--dev` take the place of the block.
+            if request.modules.iter().any(|(name, _)| name == block.name.as_str()) {
+                continue;
+            }
             let read_new = |(path, locked): (String, _)| {
                 let is_new = seen.insert((&block.name, &block.signer, path.clone()));
                 is_new
@@ -252,10 +254,7 @@ impl LoadedModules {
                 first.path
             );
             let error = Diagnostic::error(span, summary);
-            return Err(Box::new(match &first.span {
-                Some(first) => error.related(first, "first defined here"),
-                None => error.note("`--module` names the first"),
-            }));
+            return Err(Box::new(error.related(&first.span, "first defined here")));
         }
         if let Some(user) = user_of_replaced_builtin(manifest, block, engine.builtins()) {
             let summary = format!("a role replaces the built-in module `{name}`, which others use");
@@ -274,7 +273,7 @@ impl LoadedModules {
             return Err(Box::new(Diagnostic::error(span, summary).hint(hint)));
         }
         let digest = self.add(loaded, ModuleContent::Foreign(bytes.into()));
-        self.files.insert(name.to_string(), ModuleFile { digest, path, span: Some(span.clone()) });
+        self.files.insert(name.to_string(), ModuleFile { digest, path, span: span.clone() });
         Ok(())
     }
 

@@ -62,7 +62,7 @@ pub struct InputOptions {
     /// of its hosts.
     #[arg(long, value_name = "NAME", hide_short_help = true)]
     pub host: Option<String>,
-    /// Use this component for a resource type, like a `module` block
+    /// Use this component for a resource type, in place of its `module` block
     ///
     /// NAME is the resource type, or TYPE_PROVIDER for a provider. Can be repeated.
     #[arg(long = "module", value_name = "NAME=PATH", value_parser = parse::module, hide_short_help = true)]
