@@ -649,6 +649,16 @@ pub fn refuse_outside_grant(
         "`{name}` requires permission {}{input}{and_more}, which the policy does not grant",
         first.describe()
     );
+
+    // Effects name only the server, so a rule from them would allow each path there.
+    let is_http = |access: &RequiredAccess| {
+        matches!(access, RequiredAccess::Object { domain: Domain::Http, .. })
+    };
+    if !grant.builtin && missing.iter().any(is_http) {
+        let reason = format!("{reason}; `runtime policy suggest` prints the rule");
+        return Some(Refusal { reason, rule: None });
+    }
+
     Some(Refusal {
         reason,
         rule: Some(rule_that_would_allow(name, (!grant.builtin).then_some(digest), &missing)),
