@@ -49,6 +49,13 @@ pub fn suggest(
         );
     }
 
+    for name in catalog.configurations.keys().filter(|name| builtins.named(name.as_str()).is_none())
+    {
+        rules.push(format!(
+            "# `{name}` has no resources. Keep its earlier rule until a run has deleted its objects."
+        ));
+    }
+
     for (name, ModuleNeeds { digest, required, resources, capabilities, signer }) in modules {
         let is_builtin = builtins.with_digest(digest).is_some();
         let reads_secrets = |capability: &Capability| {

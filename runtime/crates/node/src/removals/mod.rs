@@ -508,7 +508,9 @@ impl Planner<'_> {
                 .map_err(|error| error.to_string())
         };
         let missing = || {
-            format!("neither the bundle nor the node has a module `{name}` that the policy allows")
+            format!(
+                "neither the bundle nor the node has a module `{name}` that the policy allows; restore its rule in the policy if it had one"
+            )
         };
         let of_type = self.builtins.get(name.as_str()).ok_or_else(missing)?;
         let builtins = of_type.get_or_init(load).as_ref().map_err(String::clone)?;
