@@ -45,6 +45,17 @@ pub struct ForeignChange<'l> {
     pub is_partly_undone: bool,
 }
 
+/// Result of comparing the objects of a [`ForeignChange`] with what the run has left.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Drift {
+    /// They are as the run has left them.
+    Unchanged,
+    /// An attribute differs.
+    Edited,
+    /// An object with another stable id has the name.
+    Displaced,
+}
+
 impl DeclaredState {
     /// Adds this state to those of its resource. A refresh repeats the last one, and observes nothing.
     pub(super) fn add_to(mut self, states: &mut Vec<Self>) {

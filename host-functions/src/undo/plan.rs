@@ -22,6 +22,7 @@ use crate::shared::node::Node;
 
 const NOT_COMPARED: &str = "the undo cannot find out whether somebody has changed it since; apply the earlier manifest instead";
 const CHANGED_SINCE: &str = "somebody has changed it since";
+const CREATED_AGAIN: &str = "it has another id: somebody, or an undo, has created it again; apply the earlier manifest instead";
 const STAYS_REVOKED: &str = "a rollback would give revoked access back";
 const NOT_FOR_LOGIN: &str = "the run has revoked this access, and the lost login does not need it";
 
@@ -300,10 +301,10 @@ impl Undo {
         self.log.declared.get(resource).map_or(&[], Vec::as_slice)
     }
 
-    /// Keeps each object that only its module can read, unless `has_drifted` answers `Some(false)` for its resource.
+    /// Keeps each object that only its module can read, unless `compare` finds it unchanged.
     pub fn keep_drifted_objects(
         &mut self,
-        has_drifted: impl Fn(&super::ForeignChange<'_>) -> Option<bool>,
+        compare: impl Fn(&super::ForeignChange<'_>) -> Option<super::Drift>,
     ) {
         let mut answers = BTreeMap::new();
         for step in self.steps.iter_mut().filter(|step| step.is_change()) {
@@ -321,11 +322,12 @@ impl Undo {
             let ask = || {
                 let states = self.log.declared.get(resource).map_or(&[][..], Vec::as_slice);
                 let is_partly_undone = self.log.partly_undone.contains(resource);
-                has_drifted(&super::ForeignChange { resource, module, states, is_partly_undone })
+                compare(&super::ForeignChange { resource, module, states, is_partly_undone })
             };
             let reason = match answers.entry(resource).or_insert_with(ask) {
-                Some(false) => continue,
-                Some(true) => CHANGED_SINCE,
+                Some(super::Drift::Unchanged) => continue,
+                Some(super::Drift::Edited) => CHANGED_SINCE,
+                Some(super::Drift::Displaced) => CREATED_AGAIN,
                 None => NOT_COMPARED,
             };
             step.subject = resource.clone();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use host_functions::HostContext;
-use host_functions::undo::{DeclaredState, ForeignChange, Undo};
+use host_functions::undo::{DeclaredState, Drift, ForeignChange, Undo};
 use runtime_engine::{
     Attempt, CheckResult, InSyncReading, LifecycleContext, ValidatedState, on_large_stack,
 };
@@ -37,24 +37,24 @@ pub(super) fn keep_changed_objects(
 ) {
     undo.keep_drifted_objects(|change| {
         if is_resumed && change.is_partly_undone {
-            has_other_object(context, state_dir, change)
+            compare_ids(context, state_dir, change)
         } else {
-            any_object(context, state_dir, change, ChangedObject::has_drifted)
+            first_drift(context, state_dir, change, ChangedObject::drift)
         }
     });
 }
 
 /// Has `undo` keep only the objects that somebody has put in the place of those of the run.
 pub(super) fn keep_other_objects(undo: &mut Undo, context: &RunContext, state_dir: &Path) {
-    undo.keep_drifted_objects(|change| has_other_object(context, state_dir, change));
+    undo.keep_drifted_objects(|change| compare_ids(context, state_dir, change));
 }
 
-/// Returns true if an object with another stable id has the name of one that `change` has left.
-fn has_other_object(
+/// Compares only the stable ids of the objects that `change` has left.
+fn compare_ids(
     context: &RunContext,
     state_dir: &Path,
     change: &ForeignChange<'_>,
-) -> Option<bool> {
+) -> Option<Drift> {
     let digest = change.module.digest.parse().ok()?;
     let id: ResourceId = change.resource.parse().ok()?;
     let has_stable_id = match stored_modules::read(&id.type_name, digest, context, state_dir) {
@@ -64,21 +64,21 @@ fn has_other_object(
     };
 
     if has_stable_id {
-        any_object(context, state_dir, change, ChangedObject::is_displaced)
+        first_drift(context, state_dir, change, ChangedObject::drift_of_id)
     } else {
-        Some(false)
+        Some(Drift::Unchanged)
     }
 }
 
-/// Returns true if `test` holds for an object that `change` has left. `None` if the module cannot tell.
+/// Returns the first drift that `compare` finds in an object that `change` has left. `None` if the module cannot tell.
 ///
 /// A replacement under another name leaves two: the new object, and the absence of the old one.
-fn any_object<'c>(
+fn first_drift<'c>(
     context: &'c RunContext,
     state_dir: &Path,
     change: &ForeignChange<'c>,
-    test: impl Fn(&ChangedObject<'c>) -> Option<bool>,
-) -> Option<bool> {
+    compare: impl Fn(&ChangedObject<'c>) -> Option<Drift>,
+) -> Option<Drift> {
     let mut tested_claims = Vec::new();
     for declared in change.states.iter().rev() {
         let object = ChangedObject::load(context, state_dir, change.resource, declared)?;
@@ -86,12 +86,12 @@ fn any_object<'c>(
         if tested_claims.contains(claims) {
             continue;
         }
-        if test(&object)? {
-            return Some(true);
+        match compare(&object)? {
+            Drift::Unchanged => tested_claims.push(claims.clone()),
+            drift => return Some(drift),
         }
-        tested_claims.push(claims.clone());
     }
-    (!tested_claims.is_empty()).then_some(false)
+    (!tested_claims.is_empty()).then_some(Drift::Unchanged)
 }
 
 /// An object that a run has changed, with the module that has changed it.
@@ -124,27 +124,29 @@ impl<'c> ChangedObject<'c> {
         &self.id
     }
 
-    /// Returns true if the object differs from what the run has left, or another one has its name.
+    /// Compares the object with what the run has left.
     /// `None` if the module cannot tell, for example because it needs a secret that the log does not have.
-    fn has_drifted(&self) -> Option<bool> {
+    fn drift(&self) -> Option<Drift> {
         match self.check(&self.desired)? {
             CheckResult::InSync(InSyncReading { outputs, observed, .. }) => {
                 let id = self.declared.stable_id.as_deref();
-                let is_other = id.is_some() && self.stable_id_in(outputs.as_ref()) != id;
+                if id.is_some() && self.stable_id_in(outputs.as_ref()) != id {
+                    return Some(Drift::Displaced);
+                }
 
                 // The steps would also overwrite an attribute that the manifest does not declare.
                 let digests = self.declared.observed.as_ref().zip(observed);
                 let is_edited =
                     digests.is_some_and(|(left, found)| *left != digest_of_observed(&found));
-                Some(is_other || is_edited)
+                Some(if is_edited { Drift::Edited } else { Drift::Unchanged })
             }
-            CheckResult::NeedsApply(_) => Some(true),
+            CheckResult::NeedsApply(_) => Some(Drift::Edited),
             CheckResult::Skipped(_) | CheckResult::CannotPlan(_) => None,
         }
     }
 
-    /// Returns true if an object with another stable id has its name. `None` if the module cannot tell.
-    fn is_displaced(&self) -> Option<bool> {
+    /// Compares only its stable id. `None` if the module cannot tell.
+    fn drift_of_id(&self) -> Option<Drift> {
         let found = match self.check(&self.desired)? {
             CheckResult::InSync(reading) => {
                 self.stable_id_in(reading.outputs.as_ref()).map(str::to_owned)
@@ -152,7 +154,8 @@ impl<'c> ChangedObject<'c> {
             CheckResult::NeedsApply(needed) => needed.stable_id,
             CheckResult::Skipped(_) | CheckResult::CannotPlan(_) => return None,
         };
-        Some(found.is_some() && found != self.declared.stable_id)
+        let is_other = found.is_some() && found != self.declared.stable_id;
+        Some(if is_other { Drift::Displaced } else { Drift::Unchanged })
     }
 
     /// Returns the outputs of the object, if the undo has created it again as `restored` describes it.
