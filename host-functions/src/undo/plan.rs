@@ -64,6 +64,8 @@ pub struct UndoStep {
     pub returned_access: Option<Vec<String>>,
     /// The command that the step runs.
     pub command: Option<StepCommand>,
+    /// True for a program or request that a module has named. The undo makes these in reverse order.
+    pub is_inverse: bool,
     /// The service that the step restarts.
     pub restarted: Option<String>,
     /// Limit of today's policy for a file that holds a secret.
@@ -244,6 +246,7 @@ impl Undo {
                 _ => effect,
             };
             let mut step = UndoStep::new(resource, subject, effect, LogPosition::Action(index));
+            step.is_inverse = action.is_inverse();
             match action {
                 UndoAction::Repeat(command) | UndoAction::Undo(command) => {
                     let user = command.inputs.user.clone();
@@ -425,6 +428,7 @@ impl UndoStep {
             warning: None,
             returned_access: None,
             command: None,
+            is_inverse: false,
             restarted: None,
             secret_limit: None,
             source,

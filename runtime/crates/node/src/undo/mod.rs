@@ -936,7 +936,12 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
     /// Maximum number of reasons in the title.
     const MAX_REASONS_IN_TITLE: usize = 3;
 
-    let made: Vec<&UndoStep> = steps.iter().copied().filter(|step| step.is_change()).collect();
+    let changing = || steps.iter().copied().filter(|step| step.is_change());
+    let inverse = changing().rev().filter(|step| step.is_inverse);
+    let mut made: Vec<&UndoStep> = changing().collect();
+    for (listed, step) in made.iter_mut().filter(|step| step.is_inverse).zip(inverse) {
+        *listed = step;
+    }
 
     let mut reasons: Vec<String> = steps.iter().copied().filter_map(reason_of_step).collect();
     let further_reasons = reasons.split_off(reasons.len().min(MAX_REASONS_IN_TITLE));
