@@ -13,6 +13,8 @@ Each dict lacks the attributes without a value. Optional are:
     equal(attribute, left, right), must_replace(attribute, before, after)
     migrate(from_version, recorded)
 
+`equal` and `must_replace` must not raise. They can get any value of the attribute's kind, and None.
+
 Import all modules at the top of a file. The build includes no others.
 """
 
@@ -188,7 +190,7 @@ class FakeHost:
         is_absent = declared.pop("ensure", "present") == "absent"
 
         found = type.get(declared)
-        changed = _changed_attributes(type, declared, found or {})
+        changed = [] if found is None else _changed_attributes(type, declared, found)
         if found is None:
             action = None if is_absent else "create"
         elif is_absent:
