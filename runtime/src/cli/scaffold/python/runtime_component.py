@@ -71,7 +71,7 @@ class Host:
 
     def fetch(self, method, path, headers, body):
         response = call(node.fetch, node.Request(method, path, headers, body))
-        return sdk.Response(response.status, response.body)
+        return sdk.Response(response.status, response.body, f"`{method} {path.split('?')[0]}`")
 
     def send(self, method, path, headers, body):
         call(node.send, node.Request(method, path, headers, body))

@@ -116,13 +116,14 @@ class Output:
 class Response:
     status: int
     body: str = ""
+    request: str = "the response"
 
     def json(self):
         """Returns the body as JSON, or None for the status 404. Fails for any other status but 2xx."""
         if self.status == 404:
             return None
         if not 200 <= self.status < 300:
-            raise Error(f"the response has the status {self.status}: {self.body[:300]}")
+            raise Error(f"{self.request} has the status {self.status}: {self.body[:300]}")
         return json.loads(self.body)
 
 
