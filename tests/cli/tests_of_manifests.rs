@@ -84,15 +84,15 @@ run "right" {
   expect "postgres_schema.reports" {
     fake_host {
       before   = [{ output = "" }]
-      after    = [{ output = jsonencode({ owner = "postgres" }) }]
+      after    = [{ output = "{\"owner\": \"postgres\"}" }]
       contains = ["name=reports", "CREATE SCHEMA"]
     }
-    fake_host { before = [{ output = jsonencode({ owner = "postgres" }) }] }
+    fake_host { before = [{ output = "{\"owner\": \"postgres\"}" }] }
   }
   expect "consul_key.colour" {
     fake_host {
       before  = [{ call = "/other" }, { call = "/colour", code = 404 }]
-      after   = [{ output = jsonencode([{ Value = "cmVk" }]) }]
+      after   = [{ output = "[{\"Value\": \"cmVk\"}]" }]
       matches = "^PUT .*/v1/kv/colour\nred$"
     }
     fake_host {
@@ -108,15 +108,15 @@ run "wrong" {
     fake_host { before = [{ code = 404 }] }
     fake_host {
       before = [{ code = 404 }]
-      after  = [{ output = jsonencode([{ Value = "" }]) }]
+      after  = [{ output = "[{\"Value\": \"\"}]" }]
     }
     fake_host {
       before   = [{ code = 404 }]
-      after    = [{ output = jsonencode([{ Value = "cmVk" }]) }]
+      after    = [{ output = "[{\"Value\": \"cmVk\"}]" }]
       contains = "POST"
     }
     fake_host {
-      before = [{ output = jsonencode([{ Value = "cmVk" }]) }]
+      before = [{ output = "[{\"Value\": \"cmVk\"}]" }]
       after  = [{}]
     }
   }
