@@ -201,7 +201,14 @@ impl Work for Convergence<'_> {
 
         self.has_changes = undo::end_log(&mut store, context, request, &report)?;
         // After `end_log`, because a module must stay as long as an undo can bring its records back.
-        stored_modules::prune(store.view(), &request.state_dir)?;
+        // A failed creation has no record, but its rollback asks the module for the id of the object.
+        if !report
+            .resources
+            .iter()
+            .any(|resource| resource.outcome == runtime_model::report::Outcome::Failed)
+        {
+            stored_modules::prune(store.view(), &request.state_dir)?;
+        }
         state.put_back(store);
         Ok(report)
     }
