@@ -944,6 +944,7 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
     }
 
     let mut reasons: Vec<String> = steps.iter().copied().filter_map(reason_of_step).collect();
+    reasons.dedup();
     let further_reasons = reasons.split_off(reasons.len().min(MAX_REASONS_IN_TITLE));
     let mut log: Vec<_> = further_reasons.into_iter().map(LogEntry::Info).collect();
     let warnings =
