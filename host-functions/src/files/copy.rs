@@ -27,6 +27,15 @@ pub(super) fn copy_content(
     each_chunk(content, assets, deadline, |chunk| write_all(resolved, file, chunk))
 }
 
+/// Returns the size of `content` in bytes, or 0 for a secret or a missing asset.
+pub(super) fn public_size(content: &FileContent, assets: &dyn AssetSource) -> u64 {
+    match content {
+        FileContent::Inline(bytes) => bytes.len() as u64,
+        FileContent::Asset(AssetName::Plain(digest)) => assets.size(digest).unwrap_or(0),
+        FileContent::Asset(AssetName::Secret(_)) => 0,
+    }
+}
+
 /// Passes the bytes of `content` to `take`, in chunks. The digest of an asset is verified after
 /// its last chunk.
 pub(super) fn each_chunk(

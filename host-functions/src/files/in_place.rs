@@ -124,6 +124,7 @@ impl HostContext {
             length += chunk.len() as u64;
             Ok(())
         })?;
+        self.keep_reserve(&resolved.parent, length.saturating_sub(stat.st_size.unsigned_abs()))?;
         // Reserving space already clears set-ID bits and capabilities.
         if stat.st_mode & SET_ID_BITS == 0 && capabilities.is_none() {
             reserve_space(&resolved, file.as_fd(), length)?;

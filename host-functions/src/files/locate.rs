@@ -60,11 +60,8 @@ impl HostContext {
         let found = self.look_up(request, path)?;
         let may_add =
             request.operation == Operation::Change && !request.function.ends_with("remove");
-        if may_add
-            && !self.permissions().grant.builtin
-            && let PathLookup::Resolved(resolved, _) = &found
-        {
-            self.keep_reserve(&resolved.parent)?;
+        if may_add && let PathLookup::Resolved(resolved, _) = &found {
+            self.keep_reserve(&resolved.parent, 0)?;
         }
         Ok(found)
     }

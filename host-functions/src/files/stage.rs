@@ -16,7 +16,7 @@ use super::FileContent;
 use super::attributes::{
     ownership, set_attributes_on_fd, with_defaults_from_stat, with_plain_mode,
 };
-use super::copy::copy_content;
+use super::copy::{copy_content, public_size};
 use super::directory::SET_GROUP_ID;
 use super::locate::PathLookup;
 use super::staged::Staged;
@@ -117,6 +117,8 @@ impl HostContext {
         changed_before: bool,
     ) -> Result<Staged, HostCallError> {
         let resolved = self.locate(request, &object.path)?.require_parent()?;
+        self.keep_reserve(&resolved.parent, public_size(content, self.assets().as_ref()))?;
+
         let found = resolved.handle()?;
         let now = found.as_ref().map(|(_, stat)| *stat);
         let old_file =

@@ -85,8 +85,6 @@ pub struct HostContext {
     pub shortfall: Option<String>,
     /// The asset that `copies.open-source` has made.
     pub node_source: Option<AssetName>,
-    /// Space that a foreign module must leave free, by file system.
-    pub(crate) reserves: BTreeMap<u64, crate::shared::reserve::Reserve>,
     /// True once the guest has read a sensitive value of its resource, which its file may not hold
     /// yet.
     pub adds_secret: bool,
@@ -155,7 +153,6 @@ impl HostContext {
             doubtful_absence: None,
             shortfall: None,
             node_source: None,
-            reserves: Default::default(),
             adds_secret: false,
             has_new_secrets: true,
             secret_usage: SecretUsage::default(),

@@ -35,29 +35,30 @@ fn usage_of(directory: impl AsFd) -> Result<StatVfs, HostCallError> {
 
 /// Returns true if the file system of `directory` can take `more_bytes`, and still has its reserve.
 pub(crate) fn has_room(directory: &Path, more_bytes: u64) -> bool {
-    rustix::fs::statvfs(directory).is_ok_and(|usage| {
-        let (bytes, inodes) = floor(&usage);
-        free_bytes(&usage) >= bytes.saturating_add(more_bytes) && usage.f_ffree >= inodes
-    })
+    rustix::fs::statvfs(directory).is_ok_and(|usage| leaves_reserve(&usage, more_bytes))
+}
+
+fn leaves_reserve(usage: &StatVfs, more_bytes: u64) -> bool {
+    let (bytes, inodes) = floor(usage);
+    // A file system without a size, such as ramfs, reports no free block.
+    usage.f_blocks == 0
+        || (free_bytes(usage) >= bytes.saturating_add(more_bytes) && usage.f_ffree >= inodes)
 }
 
 impl HostContext {
-    /// Holds the reserved bytes until the guest returns, so that also the host's copies for an undo leave them alone.
-    /// Fails if only the reserve is left.
-    pub(crate) fn keep_reserve(&mut self, directory: impl AsFd) -> Result<(), HostCallError> {
-        let usage = usage_of(&directory)?;
-        let (bytes, inodes) = floor(&usage);
-        let is_held = self.reserves.contains_key(&usage.f_fsid);
-        if usage.f_ffree < inodes || (!is_held && free_bytes(&usage) < bytes) {
-            return Err(HostCallError::NoSpace);
+    /// Fails if a foreign module would use the reserve by writing `more_bytes` into `directory`.
+    ///
+    /// It holds nothing, because the journal and other resources go on writing.
+    pub(crate) fn keep_reserve(
+        &self,
+        directory: impl AsFd,
+        more_bytes: u64,
+    ) -> Result<(), HostCallError> {
+        if self.permissions().grant.builtin || leaves_reserve(&usage_of(directory)?, more_bytes) {
+            Ok(())
+        } else {
+            Err(HostCallError::NoSpace)
         }
-        self.reserves.entry(usage.f_fsid).or_insert_with(|| Reserve::with_files(directory, 1));
-        Ok(())
-    }
-
-    /// Frees the reserves. Call it when a function of the guest has ended.
-    pub fn release_reserves(&mut self) {
-        self.reserves.clear();
     }
 
     /// Holds the reserve of each file system that the program of a foreign module may write.
@@ -83,10 +84,6 @@ impl Reserve {
     /// Takes what is left of the reserve, while something writes whose size nobody knows beforehand.
     /// A file system that cannot allocate space in advance, such as ZFS, keeps only its inodes.
     pub(crate) fn hold(directory: impl AsFd) -> Self {
-        Self::with_files(directory, RESERVED_INODES)
-    }
-
-    fn with_files(directory: impl AsFd, count: u64) -> Self {
         let Ok(usage) = rustix::fs::fstatvfs(&directory) else {
             return Self { _files: Vec::new() };
         };
@@ -94,7 +91,7 @@ impl Reserve {
 
         let path = format!("/proc/self/fd/{}", directory.as_fd().as_raw_fd());
         let files: Vec<File> =
-            (0..inodes.clamp(1, count)).map_while(|_| tempfile::tempfile_in(&path).ok()).collect();
+            (0..inodes.max(1)).map_while(|_| tempfile::tempfile_in(&path).ok()).collect();
         if let Some(file) = files.first() {
             let mut sizes =
                 std::iter::successors(Some(bytes.min(free_bytes(&usage))), |size| Some(size / 2))

@@ -370,7 +370,6 @@ fn storm(owner: u32, min_calls: usize) {
         real.restore();
     }
     drop(swapper);
-    attempt.context.release_reserves();
 
     assert_eq!(
         outside.map(|path| exact(&attempt.host(path))),

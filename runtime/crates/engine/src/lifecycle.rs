@@ -427,7 +427,6 @@ impl Attempt {
         function: &'static str,
         answer: wasmtime::Result<Result<R, wit::LifecycleError>>,
     ) -> Result<R, AttemptError> {
-        self.host().release_reserves();
         match answer {
             Ok(Ok(answer)) if let Err(message) = answer.check_keys() => {
                 Err(self.contract_violation(function, message).into())
