@@ -4,7 +4,7 @@
 //! Recovery does not repair a shared action: it has no object and can be repeated. The next check
 //! finds out if it is still needed.
 
-use runtime_engine::{Attempt, LifecycleContext};
+use runtime_engine::{Attempt, LifecycleContext, Provider};
 use runtime_model::report::{ReportedPhase, RunMode};
 use runtime_state::journal::{IntentOperation, IntentOutcome, JournalError, Settlement};
 
@@ -37,7 +37,8 @@ impl ResourceTurn<'_> {
 
         // Another resource may have performed the action since the check.
         self.requested_actions.push(action.clone());
-        let Some(mut permit) = run.shared_actions.take(&action, checked_at).await else {
+        let key = self.key_of_action(&action);
+        let Some(mut permit) = run.shared_actions.take(&key, checked_at).await else {
             return Ok(AfterCheck::CheckAgain);
         };
         if let Some(verdict) = self.last_objection(attempt, &context).await? {
@@ -61,5 +62,17 @@ impl ResourceTurn<'_> {
             }
             Err(verdict) => Ok(self.settle_failure(token, verdict)?.into()),
         }
+    }
+
+    /// Returns the name under which resources share `action`. A foreign module could only pretend to
+    /// perform it, so it shares its actions only within its type.
+    fn key_of_action(&self, action: &str) -> String {
+        let provider = self.resolved.provider.as_deref().map(|resolved| &resolved.provider);
+        if self.resolved.module().is_builtin() && provider.is_none_or(Provider::is_builtin) {
+            return action.to_owned();
+        }
+
+        let provider = provider.map(|provider| provider.digest().to_string()).unwrap_or_default();
+        format!("{} {provider} {action}", self.module())
     }
 }
