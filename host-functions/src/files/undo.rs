@@ -25,6 +25,9 @@ use super::{MAX_READ_BYTES, SecretFile, diff};
 use crate::shared::context::HostContext;
 use crate::undo::{Extent, ObjectName, ObjectState, ParentState, PathKind, PathState, TextOrBytes};
 
+/// Maximum memory for the paths of a tree that a foreign module changes, in bytes.
+const MAX_FOREIGN_TREE_BYTES: usize = 32 << 20;
+
 /// Maximum size of a file that gets a digest for [`Extent::Digest`], unless it is a program, in bytes. A new owner for a
 /// directory of data must not read all of it.
 const MAX_COMPARED_BYTES: i64 = 1 << 20;
@@ -177,11 +180,18 @@ impl HostContext {
         let real = self.node().real_entry(path);
         let mut found: Vec<_> = real.into_iter().collect();
         let mut next = 0;
+        let mut size = 0;
         while let Some(path) = found.get(next).cloned() {
             self.check_deadline()?;
-            found.extend(
-                self.entry_names(&path).into_iter().flatten().map(|name| join(&path, &name)),
-            );
+            for name in self.entry_names(&path).into_iter().flatten() {
+                size += path.len() + name.len() + size_of::<Vec<u8>>();
+                if size > MAX_FOREIGN_TREE_BYTES && !self.permissions().grant.builtin {
+                    return Err(HostCallError::TooLarge(
+                        "the directory has too many entries".into(),
+                    ));
+                }
+                found.push(join(&path, &name));
+            }
             next += 1;
         }
         Ok(found)
