@@ -171,8 +171,10 @@ fn supervise(
 ) -> WorkerFailure {
     while stopped.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
         // The worker's own `RLIMIT_DATA` begins only after loading, and native code can get past it.
-        if used_memory(child.0.id()) > limits.memory_bytes.load(Ordering::Relaxed) {
-            return WorkerFailure::OutOfMemory;
+        match used_memory(child.0.id()) {
+            Some(used) if used <= limits.memory_bytes.load(Ordering::Relaxed) => {}
+            Some(_) => return WorkerFailure::OutOfMemory,
+            None => break,
         }
 
         let allowance = limits.allowance.lock().unwrap_or_else(PoisonError::into_inner);
@@ -191,14 +193,19 @@ fn supervise(
 }
 
 /// Returns the bytes that a process holds in memory, swap and page tables. Zero without `/proc`.
+/// `None` once its first thread has ended, because the kernel then shows nothing of the others.
 #[expect(clippy::disallowed_methods, reason = "a child of this process")]
-fn used_memory(process: u32) -> u64 {
+fn used_memory(process: u32) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
+    if status.contains("\nState:\tZ") {
+        return None;
+    }
+
     let kibibytes = status.lines().filter_map(|line| match line.split_once(':')? {
         ("RssAnon" | "VmSwap" | "VmPTE", size) => size.trim().strip_suffix(" kB")?.parse().ok(),
         _ => None::<u64>,
     });
-    kibibytes.sum::<u64>() << 10
+    Some(kibibytes.sum::<u64>() << 10)
 }
 
 #[cfg(target_os = "linux")]
