@@ -162,8 +162,8 @@ impl ResourceTurn<'_> {
                 let name = claim.key.to_string();
                 let dependent = self.resolved.other_resources().find(|other| {
                     other.control.as_deref().is_none_or(Control::is_constant)
-                    // A foreign module could name any path, and so keep a job of root alive.
-                    && (claim.domain != PATH || self.run.modules[&other.id.type_name].is_builtin())
+                    // A foreign module could name any object, and so keep a job of root or a group alive.
+                    && self.run.modules[&other.id.type_name].is_builtin()
                     // Searching the text first saves parsing most states.
                     && other.state.desired().is_some_and(|state| state.text().contains(&name))
                     && self.run.properties(other).needs(claim)
