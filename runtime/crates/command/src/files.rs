@@ -92,6 +92,18 @@ pub fn make_directory(path: &Path) -> Result<(), CommandError> {
     fs::create_dir_all(path).map_err(|source| CommandError::Write { path: path.to_owned(), source })
 }
 
+/// Raises the usual limit of 1,024 open files, as far as the system allows. Programs inherit the limit.
+pub fn raise_open_file_limit() {
+    #[cfg(unix)]
+    {
+        use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+        const WANTED: u64 = 8192;
+        let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+        let raised = current.map(|current| current.max(maximum.unwrap_or(WANTED).min(WANTED)));
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: raised, maximum });
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -78,7 +78,8 @@ impl Estate {
             || rpassword::prompt_password("Password for sudo on the hosts: ").map(Zeroizing::new);
         let sudo_password =
             options.ask_sudo_password.then(ask).transpose().map_err(CommandError::Password)?;
-        raise_open_file_limit();
+        // Each connection has three pipes.
+        runtime_command::files::raise_open_file_limit();
         let interrupts = Interrupts::watch(INTERRUPT_NOTICE);
         let settings = ConnectionSettings {
             ssh: environment.ssh(),
@@ -127,19 +128,6 @@ impl Estate {
             self.inventory.hosts.iter().flat_map(|host| host.labels.iter().chain([&host.name]));
         suggest::did_you_mean(&host.name, names.map(String::as_str))
             .unwrap_or_else(|| "no inventory has this name or label".to_owned())
-    }
-}
-
-/// Each connection has three pipes, and the usual limit is 1,024 or less.
-fn raise_open_file_limit() {
-    #[cfg(unix)]
-    {
-        use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-        const WANTED: u64 = 8192;
-        let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-        let raised = current
-            .map(|current| current.max(maximum.map_or(WANTED, |maximum| maximum.min(WANTED))));
-        let _ = setrlimit(Resource::Nofile, Rlimit { current: raised, maximum });
     }
 }
 

@@ -102,6 +102,9 @@ pub fn node_request(
     mode: RunMode,
     environment: &Environment,
 ) -> Result<NodeRequest, CommandError> {
+    // A resource can hold a few hundred: for the walk of a deep tree, or for the reserve of a disk.
+    runtime_command::files::raise_open_file_limit();
+
     Ok(NodeRequest {
         builtins: crate::builtins::ALL,
         engine: Default::default(),
