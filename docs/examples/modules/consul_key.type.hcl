@@ -13,7 +13,7 @@ type "consul_key" {
 
   get {
     path  = "/v1/kv/${self.key}"
-    found = status == 404 ? null : { value = base64decode(coalesce(jsondecode(body)[0].Value, "")) }
+    found = status == 404 ? null : { value = jsondecode(body)[0].Value == null ? "" : base64decode(jsondecode(body)[0].Value) }
   }
   create {
     method = "PUT"
