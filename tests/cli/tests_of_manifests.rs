@@ -108,7 +108,7 @@ run "wrong" {
     fake_host { before = [{ code = 404 }] }
     fake_host {
       before = [{ code = 404 }]
-      after  = [{ output = "[{\"Value\": \"\"}]" }]
+      after  = [{ output = "[{\"Value\": null}]" }]
     }
     fake_host {
       before   = [{ code = 404 }]
@@ -173,7 +173,21 @@ fn declared_type_converges_on_fake_host() {
     node.write("site.hcl", DECLARED_SITE);
     node.write("site.test.hcl", DECLARED_TESTS);
 
-    assert_snapshot!(node.run(&["test", "site.hcl"]), @"");
+    assert_snapshot!(node.run(&["test", "site.hcl"]), @r#"
+    exit 1
+    --- stdout
+    site.test.hcl
+      passed  right
+      FAILED  wrong
+        site.test.hcl:26:5: `consul_key.colour`: `before` has no answer for `GET http://127.0.0.1:8500/v1/kv/colour`
+        site.test.hcl:27:5: `consul_key.colour`: unexpected change: `PUT http://127.0.0.1:8500/v1/kv/colour`
+        site.test.hcl:28:5: `consul_key.colour`: `value` still differs after the change
+        site.test.hcl:32:5: `consul_key.colour`: expected text with "POST", found "PUT http://127.0.0.1:8500/v1/kv/colour\nred\n"
+        site.test.hcl:37:5: `consul_key.colour`: the test has `after`, but nothing changes
+        site.test.hcl:43:5: `file.motd`: a built-in type needs a real machine: use `image`
+
+    2 tests: 1 passed, 1 failed
+    "#);
 }
 
 #[test]

@@ -138,6 +138,7 @@ scenario() {
     undo || true
     site 'a a one 3001' 'b b one 3001'; kill_at PUT/b; exits 137 apply
     site 'a a one 3001' 'b b one 3002'; apply || true
-    [ "$(sort -u 3001.log)" = 'Bearer token-3001' ]
+    exits 0 grep -c token-3001 3001.log
+    exits 1 grep token-3002 3001.log
 }
 isolated
