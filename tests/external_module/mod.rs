@@ -199,14 +199,46 @@ fn inspect_accepts_module_with_wasi() {
     assert!(String::from_utf8_lossy(&output.stdout).contains("greeting"));
 }
 
+/// Runs `module try`, which begins with `module check`.
+fn assert_passes_trial(command: &mut Command, options: &[&str]) {
+    command.args(["module", "try", "--image"]).arg(testkit::machine::System::Debian.root());
+    let output = run(command.args(options));
+    assert!(output.stdout.ends_with(b"\n15 passed, 0 failed, 0 not tried\n"), "{output:?}");
+}
+
 #[test]
 #[ignore = "slow"]
 fn module_template_passes_its_trial() {
     let module = ExternalModule::new("external-try");
+    assert_passes_trial(
+        program().current_dir(module.path()).env("CARGO_TARGET_DIR", &module.target),
+        &[],
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn small_world_example_passes_its_trial() {
+    let directory = tempfile::tempdir().unwrap();
+    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("small-world");
+    // The template has the same attributes, so its samples and its steps fit.
+    let script = r#"
+        "$RUNTIME" module new note template
+        cp -r "$REPOSITORY"/docs/examples/modules/note/* template/samples.hcl template/try.hcl .
+        mkdir wit; cp "$REPOSITORY/wit/deps/simple/simple.wit" wit
+        cargo component build --release"#;
+    run(Command::new("sh")
+        .args(["-ec", script])
+        .current_dir(directory.path())
+        .env("RUNTIME", env!("CARGO_BIN_EXE_runtime"))
+        .env("REPOSITORY", repository)
+        .env("CARGO_TARGET_DIR", &target));
+
+    let component = target.join("wasm32-wasip1/release/note.wasm");
     let mut command = program();
-    command.args(["module", "try", "--image"]).arg(testkit::machine::System::Debian.root());
-    let output = run(command.current_dir(module.path()).env("CARGO_TARGET_DIR", &module.target));
-    assert!(output.stdout.ends_with(b"\n15 passed, 0 failed, 0 not tried\n"), "{output:?}");
+    command.current_dir(directory.path());
+    assert_passes_trial(&mut command, &["--component", component.to_str().unwrap()]);
 }
 
 #[test]
