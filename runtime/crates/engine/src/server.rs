@@ -3,6 +3,8 @@
 //! A module could lie in each answer. So the host reads the attribute itself, requires that value in
 //! each desired state that follows from it, and allows no effect on another server.
 
+use std::collections::BTreeSet;
+
 use host_access::objects::http::{lacks_server, parse_server};
 use host_access::{Domain, HEADER_OF_SERVER, SECRET, SecretForm, is_configuration_slot};
 use runtime_model::catalog::Effect;
@@ -37,18 +39,27 @@ pub(crate) fn check_description(description: &Description) -> Result<(), String>
         );
     }
 
-    // Servers repeat other headers, such as `X-Request-Id`, in their answers.
-    let names =
-        description.capabilities.iter().filter_map(|it| it.action.strip_prefix(HEADER_OF_SERVER));
-    for name in names.map(|name| name.trim().to_ascii_lowercase()) {
-        if !name.is_empty()
-            && !["authorization", "token", "key"].iter().any(|it| name.ends_with(it))
-        {
-            return Err(
-                "the header of a token must be `Authorization`, or end in `Token` or `Key`".into(),
-            );
-        }
+    // With a second header, a module could have the server store a token, and read it back later.
+    let headers =
+        description.capabilities.iter().filter_map(|request| {
+            match SecretForm::of_module(&request.action) {
+                Ok(SecretForm::Header { name, .. }) => Some(name),
+                _ => None,
+            }
+        });
+    let headers: BTreeSet<String> = headers.collect();
+    if headers.len() > 1 {
+        return Err("a type with a server can have only one header for tokens".into());
     }
+    // Servers repeat other headers, such as `X-Request-Id`, in their answers.
+    let is_usual =
+        |name: &String| ["authorization", "token", "key"].iter().any(|end| name.ends_with(end));
+    if !headers.iter().all(is_usual) {
+        return Err(
+            "the header of a token must be `Authorization`, or end in `Token` or `Key`".into()
+        );
+    }
+
     if description.has_providers {
         return Err("a type with a server cannot have providers".into());
     }
