@@ -215,8 +215,9 @@ impl ResourceTurn<'_> {
     /// Returns the object that matches the state of `intended`, if there is one.
     async fn check_intended(&self, intended: &ResourceRecord) -> Option<InSyncReading> {
         // No record says which credentials that server has had.
-        if self.has_other_location(intended)
-            && self.resolved.secrets.iter().any(is_configuration_slot)
+        let has_credentials = self.resolved.secrets.iter().any(is_configuration_slot);
+        if self.would_reach_other_server(intended)
+            || (has_credentials && self.has_other_location(intended))
         {
             return None;
         }
@@ -244,11 +245,26 @@ impl ResourceTurn<'_> {
         let Some(recorded) = self.recorded() else {
             return false;
         };
+        if self.would_reach_other_server(recorded) {
+            return true;
+        }
         if !self.resolved.secrets.iter().any(is_configuration_slot) {
             return false;
         }
         self.has_other_location(recorded)
             && recorded.secrets != self.run.fingerprints.of(self.resolved)
+    }
+
+    /// Returns true if a type for an API uses secrets, and the record has another server than today.
+    /// It asks only the description, because a module can hide the secrets in its states.
+    fn would_reach_other_server(&self, recorded: &ResourceRecord) -> bool {
+        let description = self.resolved.module().description();
+        let Some(server) = description.server.as_deref() else { return false };
+
+        let last = self.recorded_desired_state(recorded).json();
+        let desired = self.resolved.desired.json();
+        description.capabilities.iter().any(|request| request.interface == "secrets")
+            && last[CONFIGURATION_BLOCK][server] != desired[CONFIGURATION_BLOCK][server]
     }
 
     /// Returns true if the block `configuration` of a record names another place than that of today.
