@@ -107,6 +107,15 @@ impl HostContext {
         self.slots_of_undo.get_or_insert_default().extend(slots.map(str::to_owned));
     }
 
+    /// Records that a foreign module has deleted the object of its resource, to create it again.
+    pub fn record_replacement(&self) {
+        if self.permissions().grant.builtin {
+            return;
+        }
+        // If the log takes no entry, the creation fails at its own entry.
+        let _ = self.append_to_undo_log(&UndoEntry::Replaced(self.permissions().resource.clone()));
+    }
+
     /// Records that the module has changed the object towards the `desired` state.
     /// Does nothing unless a third-party module has named the steps of an undo.
     pub fn record_declared_state(

@@ -58,6 +58,8 @@ pub(super) enum UndoEntry {
         resource: String,
         state: DeclaredState,
     },
+    /// The resource has deleted its object, and is about to create it again.
+    Replaced(String),
     /// This resource ends the access of a person, who is not the login of the run.
     Leaver(String),
     /// The undo commands of this resource give an account or a right of a server back.
@@ -234,6 +236,8 @@ pub struct Log {
     pub(super) foreign: BTreeMap<String, ForeignResource>,
     /// By resource.
     pub(super) declared: BTreeMap<String, Vec<DeclaredState>>,
+    /// Resources that have replaced an object, and have named no step that brings it back.
+    pub(super) lost_originals: BTreeSet<String>,
     /// Resources of which an undo has made an action.
     pub(super) partly_undone: BTreeSet<String>,
     /// Resources that have run a program or sent a request, and have named no step that rolls it back.
@@ -264,6 +268,7 @@ impl Log {
         let mut open = BTreeSet::new();
         let mut indivisible = BTreeSet::new();
         let mut declared = BTreeMap::new();
+        let mut lost_originals = BTreeSet::new();
         let mut subscribers = BTreeSet::new();
         let mut leavers = BTreeSet::new();
         let mut revokers = BTreeSet::new();
@@ -316,6 +321,12 @@ impl Log {
                 Ok(UndoEntry::Declared { resource, state }) => {
                     state.add_to(declared.entry(resource).or_default())
                 }
+                Ok(UndoEntry::Replaced(resource)) => {
+                    let last = actions.iter().rfind(|(_, other, _)| *other == resource);
+                    if matches!(last, Some((.., UndoAction::Irreversible(_)))) {
+                        lost_originals.insert(resource);
+                    }
+                }
                 Ok(UndoEntry::Leaver(resource)) => drop(leavers.insert(resource)),
                 Ok(UndoEntry::Revoker(resource)) => drop(revokers.insert(resource)),
                 Ok(UndoEntry::Indivisible(resource)) => drop(indivisible.insert(resource)),
@@ -359,6 +370,7 @@ impl Log {
             own_login,
             foreign,
             declared,
+            lost_originals,
             partly_undone,
             irreversible,
         })

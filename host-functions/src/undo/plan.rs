@@ -458,6 +458,10 @@ fn kept_resources(
     cause: UndoCause,
 ) -> BTreeMap<String, &'static str> {
     let mut kept = BTreeMap::new();
+    kept.extend(log.lost_originals.iter().map(|resource| {
+        (resource.clone(), "it has replaced an object that the undo cannot bring back")
+    }));
+
     // The old administrator stays out. Without the new one, nobody could log in.
     if cause == UndoCause::Failure && access::has_ended_login(context, log) {
         let with_objects =

@@ -13,6 +13,8 @@ struct Object {
     text: Option<String>,
     /// Another text.
     note: Option<String>,
+    /// A secret, whose earlier value nothing records.
+    password: Option<Secret>,
     /// Its number.
     #[attribute(output)]
     id: Option<String>,
@@ -124,6 +126,12 @@ scenario() {
     exits 0 undo; holds a 'one -'; [ ! -e 3001/b ]
     exits 0 apply; echo 90 precious - > 3001/a
     exits 3 undo; holds a 'precious -'
+
+    : An undo that cannot bring the old object back keeps the new one.
+    with_password() { site "$1"; sed -i 's/^text = /password = sensitive("hunter2")\n&/' site.hcl; }
+    begin; with_password 'a a one 3001'; exits 0 apply
+    with_password 'a b one 3001'; exits 0 apply
+    exits 3 undo; holds b 'one -'
 
     : A rollback compares the id of an object whose verification has failed.
     begin; site 'a a UPPER 3001'

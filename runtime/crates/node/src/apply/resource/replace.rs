@@ -365,6 +365,7 @@ impl ResourceTurn<'_> {
             return Ok(ending.into());
         }
 
+        attempt.host().record_replacement();
         self.replaced = Some(std::mem::take(&mut self.report.changes));
         Ok(AfterCheck::CheckAgain)
     }
