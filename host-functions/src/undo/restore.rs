@@ -208,6 +208,10 @@ impl Undo {
     }
 
     fn run_step(&mut self, position: usize, stage: UndoStage) -> Result<(), HostCallError> {
+        if self.follows_failed_step(position) {
+            return Err(HostCallError::Other("the step before it has failed".to_owned()));
+        }
+
         let source = self.steps[position].source;
         let began = Instant::now();
         let granted = match source {
@@ -233,6 +237,16 @@ impl Undo {
                 .err()
                 .map_or(error, HostCallError::Other)
         })
+    }
+
+    /// Returns true if a foreign module has named a step that must come first, and that has failed.
+    /// A deletion that is tried again after the creation would delete the restored object.
+    fn follows_failed_step(&self, position: usize) -> bool {
+        let step = &self.steps[position];
+        let mut earlier = self.steps[position + 1..].iter().filter(|other| other.is_inverse);
+        step.is_inverse
+            && self.log.foreign.contains_key(&step.resource)
+            && earlier.any(|other| other.resource == step.resource && other.has_failed())
     }
 
     fn restores_parameter(&self, position: usize) -> bool {

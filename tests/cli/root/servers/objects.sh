@@ -55,7 +55,7 @@ impl Simple for Object {
 END
 CARGO_TARGET_DIR=$BUILDS runtime module build object -o object.wasm
 
-# Each object is a file `ID TEXT NOTE` in the directory of the port. Before a change, the server runs `hook`.
+# Each object is a file `ID TEXT NOTE` in the directory of the port. Before a change, the server runs `hook`, which can refuse it.
 cat > server.py << 'END'
 import http.server, itertools, json, pathlib, subprocess, sys
 
@@ -66,8 +66,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         print(self.headers["Authorization"], flush=True)
         path = pathlib.Path(port + self.path)
         found = path.read_text().split() if path.is_file() else None
-        if self.command != "GET":
-            subprocess.run(["sh", "hook", self.command + self.path])
+        if self.command != "GET" and subprocess.run(["sh", "hook", self.command + self.path]).returncode:
+            return self.send_error(503)
         if self.command == "PUT":
             new = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             found = found or [str(next(ids)), "-", "-"]
@@ -126,6 +126,13 @@ scenario() {
     exits 0 undo; holds a 'one -'; [ ! -e 3001/b ]
     exits 0 apply; echo 90 precious - > 3001/a
     exits 3 undo; holds a 'precious -'
+
+    : The steps of an undo stop at a failure, and the next undo goes on there.
+    begin; site 'a a one 3001'; exits 0 apply
+    site 'a b one 3001'; exits 0 apply
+    echo '[ $1 != DELETE/b ]' > hook; exits 1 undo; [ ! -e 3001/a ]
+    echo '[ $1 != PUT/a ]' > hook; exits 1 undo; [ ! -e 3001/b ]
+    : > hook; exits 0 undo; holds a 'one -'
 
     : An undo that cannot bring the old object back keeps the new one.
     with_password() { site "$1"; sed -i 's/^text = /password = sensitive("hunter2")\n&/' site.hcl; }

@@ -28,7 +28,7 @@ pub(crate) fn digest_of_observed(observed: &CanonicalJson) -> String {
 
 /// Has `undo` keep each object that differs from what the run has left.
 ///
-/// With `is_resumed`, a killed undo has itself changed some objects. Only their ids are compared.
+/// With `is_resumed`, a killed or failed undo has itself changed some objects. Only their ids are compared.
 pub(super) fn keep_changed_objects(
     undo: &mut Undo,
     context: &RunContext,
