@@ -27,10 +27,38 @@ pub struct DeclaredState {
     /// Digest of all that the module has observed after the change, also of undeclared attributes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed: Option<String>,
+    /// Domain and key of each claim of the resource.
+    #[serde(default)]
+    pub claims: Vec<(String, String)>,
+    /// The kind of the change.
+    #[serde(default)]
+    pub change: ChangeKind,
     /// Forms in which the module may use the credentials.
     pub secret_limit: Option<SecretLimit>,
     /// By slot. The recorded steps of the undo have these values anyway.
     credentials: BTreeMap<String, TextOrBytes>,
+}
+
+/// The way in which a run has changed an object.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ChangeKind {
+    /// It did not exist before.
+    Creation,
+    /// It has other attributes now, or was refreshed.
+    #[default]
+    Update,
+    /// It no longer exists.
+    Deletion,
+}
+
+/// The parts of a [`DeclaredState`] that the node knows. They are documented there.
+#[allow(missing_docs, reason = "see `DeclaredState`")]
+pub struct ChangeRecord<'r> {
+    pub desired: &'r str,
+    pub stable_id: Option<&'r str>,
+    pub observed: Option<String>,
+    pub claims: Vec<(String, String)>,
+    pub change: ChangeKind,
 }
 
 /// The changes of one resource whose objects only its foreign module can read.
@@ -61,6 +89,7 @@ impl DeclaredState {
     pub(super) fn add_to(mut self, states: &mut Vec<Self>) {
         if let Some(last) = states.pop_if(|last| last.desired == self.desired) {
             self.observed = self.observed.or(last.observed);
+            self.change = last.change;
         }
         states.push(self);
     }
@@ -118,12 +147,8 @@ impl HostContext {
 
     /// Records that the module has changed the object towards the `desired` state.
     /// Does nothing unless a third-party module has named the steps of an undo.
-    pub fn record_declared_state(
-        &self,
-        desired: &str,
-        stable_id: Option<&str>,
-        observed: Option<String>,
-    ) {
+    pub fn record_declared_state(&self, record: ChangeRecord<'_>) {
+        let ChangeRecord { desired, stable_id, observed, claims, change } = record;
         let (Some(slots_of_undo), false) = (&self.slots_of_undo, self.permissions().grant.builtin)
         else {
             return;
@@ -136,6 +161,8 @@ impl HostContext {
             desired: desired.to_owned(),
             stable_id: stable_id.map(str::to_owned),
             observed,
+            claims,
+            change,
             secret_limit: self.permissions().secret_limit.clone(),
             credentials,
         };

@@ -21,7 +21,7 @@ mod time;
 mod validators;
 
 pub use access::Revocation;
-pub use declared_state::{DeclaredState, Drift, ForeignChange};
+pub use declared_state::{ChangeKind, ChangeRecord, DeclaredState, Drift, ForeignChange};
 pub use log::{Log, RecordedModule};
 pub(crate) use log::{RecordedCommand, RecordedSecrets, UndoAction};
 pub use login::UndoPass;

@@ -338,6 +338,18 @@ impl Undo {
         }
     }
 
+    /// Keeps each object that only its module can read, if `other_owner` finds its domain and key in another manifest.
+    pub fn keep_objects_of_others(&mut self, other_owner: impl Fn(&str, &str) -> Option<String>) {
+        for step in self.steps.iter_mut().filter(|step| step.is_inverse && step.is_change()) {
+            let states = self.log.declared.get(&step.resource).into_iter().flatten();
+            let mut claims = states.flat_map(|state| &state.claims);
+            if let Some(owner) = claims.find_map(|(domain, key)| other_owner(domain, key)) {
+                step.subject = step.resource.clone();
+                step.effect = StepEffect::Keep(format!("`{owner}` declares it too"));
+            }
+        }
+    }
+
     /// Keeps each confined program that writes a directory in which `other_owner` finds an object of another manifest.
     pub fn keep_programs_of_shared_directories(
         &mut self,

@@ -58,6 +58,6 @@ manifest() {
 
 plan() { runtime plan site.hcl --var "token=$token" --policy policy.hcl --state-dir state "$@"; }
 apply() { runtime apply site.hcl --var "token=$token" --policy policy.hcl --state-dir state --again --allow-removals "$@"; }
-undo() { runtime undo --yes --policy policy.hcl --state-dir state; }
+undo() { runtime undo --yes --policy policy.hcl --state-dir state "$@"; }
 suggest() { runtime policy suggest site.hcl --var "token=$token" > policy.hcl; cat policy.hcl; }
 

@@ -140,6 +140,13 @@ scenario() {
     with_password 'a b one 3001'; exits 0 apply
     exits 3 undo; holds b 'one -'
 
+    : An undo keeps an object that another manifest has taken over.
+    begin; site 'a a one 3001'; sed -i /^removed/d site.hcl; exits 0 apply
+    site 'b b one 3001'; sed -i /^removed/d site.hcl; exits 0 apply
+    site 'a a one 3001'; sed -i 's/"site"/"other"/' site.hcl; exits 0 apply
+    exits 0 undo --owner site
+    exits 3 undo --owner site; says '`other` declares it too'; holds a 'one -'
+
     : A rollback compares the id of an object whose verification has failed.
     begin; site 'a a UPPER 3001'
     apply --undo-on-failure || true; [ ! -e 3001/a ]

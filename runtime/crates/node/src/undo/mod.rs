@@ -811,6 +811,9 @@ impl<'l> Selection<'l> {
             })
             .collect();
 
+        undo.keep_objects_of_others(|domain, key| {
+            others.get(&(domain, key.to_owned())).map(ToString::to_string)
+        });
         for step in undo.steps.iter_mut().filter(|step| step.is_change()) {
             let is_used_by_others =
                 step.claim.as_ref().is_some_and(|(domain, _)| *domain != host_access::PATH);

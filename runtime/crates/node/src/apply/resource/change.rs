@@ -3,6 +3,7 @@
 
 use std::time::Instant;
 
+use host_functions::undo::{ChangeKind, ChangeRecord};
 use runtime_engine::{ApplyOutcome, Attempt, AttemptError, LifecycleContext, Verification};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::report::{Action, EffectClass, RefreshEnding, ReportedPhase};
@@ -95,6 +96,31 @@ impl ResourceTurn<'_> {
         }
     }
 
+    /// Records the object of a foreign module as its change has left it, so that an undo can compare it.
+    pub(super) fn record_left_object(
+        &self,
+        attempt: &mut Attempt,
+        stable_id: Option<&str>,
+        observed: Option<&CanonicalJson>,
+    ) {
+        if self.resolved.admitted().grant.builtin {
+            return;
+        }
+
+        let claims = self.resolved.claims();
+        attempt.host().record_declared_state(ChangeRecord {
+            desired: self.resolved.desired.text(),
+            stable_id,
+            observed: observed.map(digest_of_observed),
+            claims: claims.map(|claim| (claim.domain.clone(), claim.key.to_string())).collect(),
+            change: match self.report.action {
+                Action::Create => ChangeKind::Creation,
+                Action::Delete => ChangeKind::Deletion,
+                _ => ChangeKind::Update,
+            },
+        });
+    }
+
     async fn apply_and_verify(
         &self,
         attempt: &mut Attempt,
@@ -104,9 +130,8 @@ impl ResourceTurn<'_> {
         let outcome = self.answer_of(ReportedPhase::Apply, applied, attempt)?;
 
         // An undo must know the id of the object, also if the verification fails.
-        let desired = self.resolved.desired.text();
         let id = outcome.outputs.as_ref().and_then(|outputs| self.stable_id_in(outputs));
-        attempt.host().record_declared_state(desired, id, None);
+        self.record_left_object(attempt, id, None);
 
         let verified = attempt.verify(context).await;
         let observed = match self.answer_of(ReportedPhase::Verify, verified, attempt)? {
@@ -118,11 +143,7 @@ impl ResourceTurn<'_> {
 
         self.check_id(outcome.outputs.as_ref())
             .map_err(|error| self.failed_call(ReportedPhase::Apply, error.into(), attempt))?;
-        attempt.host().record_declared_state(
-            desired,
-            id,
-            observed.as_ref().map(digest_of_observed),
-        );
+        self.record_left_object(attempt, id, observed.as_ref());
         Ok(Converged { outcome, observed })
     }
 

@@ -140,11 +140,7 @@ impl ResourceTurn<'_> {
         attempt.host().begin_refresh(context.changed.iter().map(ToString::to_string).collect());
         let result = self.refresh_and_check(attempt, &context).await;
         if matches!(result, Ok(Some(_))) {
-            attempt.host().record_declared_state(
-                self.resolved.desired.text(),
-                self.found_id.as_deref(),
-                None,
-            );
+            self.record_left_object(attempt, self.found_id.as_deref(), None);
         }
         self.created.paths.extend(attempt.host().end_change());
 
