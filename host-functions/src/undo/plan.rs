@@ -66,6 +66,8 @@ pub struct UndoStep {
     pub command: Option<StepCommand>,
     /// True for a program or request that a module has named. The undo makes these in reverse order.
     pub is_inverse: bool,
+    /// For a step of a foreign module, the change that all steps of its resource take back together.
+    pub undone_change: Option<super::ChangeKind>,
     /// The service that the step restarts.
     pub restarted: Option<String>,
     /// Limit of today's policy for a file that holds a secret.
@@ -247,6 +249,9 @@ impl Undo {
             };
             let mut step = UndoStep::new(resource, subject, effect, LogPosition::Action(index));
             step.is_inverse = action.is_inverse();
+            if let Some([only]) = log.declared.get(resource).map(Vec::as_slice) {
+                step.undone_change = Some(only.change);
+            }
             match action {
                 UndoAction::Repeat(command) | UndoAction::Undo(command) => {
                     let user = command.inputs.user.clone();
@@ -441,6 +446,7 @@ impl UndoStep {
             returned_access: None,
             command: None,
             is_inverse: false,
+            undone_change: None,
             restarted: None,
             secret_limit: None,
             source,

@@ -150,6 +150,7 @@ scenario() {
     : A rollback compares the id of an object whose verification has failed.
     begin; site 'a a UPPER 3001'
     apply --undo-on-failure || true; [ ! -e 3001/a ]
+    site 'a a one 3001'; exits 0 apply; exits 0 undo; says '1 deleted'
     site 'a a UPPER 3001' 'z z one 3001'
     echo '[ $1 != PUT/z ] || { until [ -e 3001/a ]; do sleep 0.1; done; sleep 2; echo 90 precious - > 3001/a; }' > hook
     apply --undo-on-failure || true; holds a 'precious -'

@@ -17,7 +17,7 @@ use std::path::PathBuf;
 use host_access::objects::Domain;
 use host_base::undo_log::LogSettings;
 use host_functions::undo::{
-    Log, Revocation, StepCommand, StepEffect, Undo, UndoCause, UndoPass, UndoStep,
+    ChangeKind, Log, Revocation, StepCommand, StepEffect, Undo, UndoCause, UndoPass, UndoStep,
 };
 use runtime_model::author::RunAuthor;
 use runtime_model::canonical;
@@ -956,7 +956,7 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
     let returned = made.iter().flat_map(|step| step.returned_access.iter().flatten());
     log.extend(returned.map(|right| LogEntry::Warning(format!("{right} is valid again"))));
 
-    let has_only = |effect: StepEffect| made.iter().all(|step| step.effect == effect);
+    let has_only = |effect: StepEffect| made.iter().all(|step| *effect_on_object(step) == effect);
     ResourceReport {
         outcome: match mode {
             _ if steps.iter().any(|step| step.has_failed()) => Outcome::Failed,
@@ -980,6 +980,15 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
         reason: (!reasons.is_empty()).then(|| reasons.join("; ")),
         log,
         ..ResourceReport::untouched(id)
+    }
+}
+
+/// Returns what a step does to its object, also if it runs a program or sends a request.
+fn effect_on_object(step: &UndoStep) -> &StepEffect {
+    match step.undone_change {
+        Some(ChangeKind::Creation) => &StepEffect::Delete,
+        Some(ChangeKind::Deletion) => &StepEffect::Create,
+        Some(ChangeKind::Update) | None => &step.effect,
     }
 }
 
