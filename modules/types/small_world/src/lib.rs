@@ -77,7 +77,8 @@ impl Object {
         }
 
         let value = match &answer[name] {
-            Value::Number(id) if field.is_stable_id() => id.to_string().into(),
+            // A number beyond 64 bits is rounded, so that two ids could look the same.
+            Value::Number(id) if field.is_stable_id() && !id.is_f64() => id.to_string().into(),
             value => value.clone(),
         };
         if value.is_null() && field.is_stable_id() {
