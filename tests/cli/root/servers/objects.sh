@@ -13,8 +13,6 @@ struct Object {
     text: Option<String>,
     /// Another text.
     note: Option<String>,
-    /// A secret, whose earlier value nothing records.
-    password: Option<Secret>,
     /// Its number.
     #[attribute(output)]
     id: Option<String>,
@@ -54,6 +52,10 @@ impl Simple for Object {
 }
 END
 CARGO_TARGET_DIR=$BUILDS runtime module build object -o object.wasm
+
+# The deletion of an object that can have a secret has no undo.
+sed -i 's|^    /// Its number.|    /// Its password.\n    password: Option<Secret>,\n&|' object/src/lib.rs
+CARGO_TARGET_DIR=$BUILDS runtime module build object -o with_password.wasm
 
 # Each object is a file `ID TEXT NOTE` in the directory of the port. Before a change, the server runs `hook`, which can refuse it.
 cat > server.py << 'END'
@@ -134,12 +136,6 @@ scenario() {
     echo '[ $1 != PUT/a ]' > hook; exits 1 undo; [ ! -e 3001/b ]
     : > hook; exits 0 undo; holds a 'one -'
 
-    : An undo that cannot bring the old object back keeps the new one.
-    with_password() { site "$1"; sed -i 's/^text = /password = sensitive("hunter2")\n&/' site.hcl; }
-    begin; with_password 'a a one 3001'; exits 0 apply
-    with_password 'a b one 3001'; exits 0 apply
-    exits 3 undo; holds b 'one -'
-
     : An undo keeps an object that another manifest has taken over.
     begin; site 'a a one 3001'; sed -i /^removed/d site.hcl; exits 0 apply
     site 'b b one 3001'; sed -i /^removed/d site.hcl; exits 0 apply
@@ -163,5 +159,11 @@ scenario() {
     site 'a a one 3001' 'b b one 3002'; apply || true
     exits 0 grep -c token-3001 3001.log
     exits 1 grep token-3002 3001.log
+
+    : An undo that cannot bring the old object back keeps the new one.
+    begin; cp with_password.wasm object.wasm
+    site 'a a one 3001'; suggest; exits 0 apply
+    site 'a b one 3001'; exits 0 apply
+    exits 3 undo; holds b 'one -'
 }
 isolated
