@@ -120,6 +120,6 @@ fn suggested_policy_grants_requested_secret_files() {
     };
     let modules = [(name.clone(), needs)].into();
     let text = suggest(builtins::ALL, &catalog, &modules, &[].into(), &[].into(), &[]);
-    assert!(text.contains("\n  files { secrets = [\"/srv/*\"] }\n"), "{text}");
+    assert!(text.contains("\n    secrets = [\"/srv/*\"]\n"), "{text}");
     assert!(text.contains("\n# With `secrets`, the module can read the keys"), "{text}");
 }
