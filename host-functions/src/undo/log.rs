@@ -238,8 +238,8 @@ pub struct Log {
     pub(super) declared: BTreeMap<String, Vec<DeclaredState>>,
     /// Resources that have replaced an object, and have named no step that brings it back.
     pub(super) lost_originals: BTreeSet<String>,
-    /// Resources of which an undo has made an action.
-    pub(super) partly_undone: BTreeSet<String>,
+    /// For each resource, the number of its newest inverse action that an undo has made.
+    pub(super) partly_undone: BTreeMap<String, usize>,
     /// Resources that have run a program or sent a request, and have named no step that rolls it back.
     irreversible: BTreeSet<String>,
 }
@@ -348,7 +348,10 @@ impl Log {
             }
         }
         let undone = actions.extract_if(.., |(index, ..)| done.contains(index));
-        let partly_undone = undone.map(|(_, resource, _)| resource).collect();
+        let partly_undone = undone
+            .filter(|(.., action)| action.is_inverse())
+            .map(|(number, resource, _)| (resource, number))
+            .collect();
         let unfinished = || {
             UndoAction::Irreversible(
                 "its package manager did not finish, and may have changed packages".to_owned(),

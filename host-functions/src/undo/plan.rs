@@ -329,7 +329,7 @@ impl Undo {
 
             let ask = || {
                 let states = self.log.declared.get(resource).map_or(&[][..], Vec::as_slice);
-                let is_partly_undone = self.log.partly_undone.contains(resource);
+                let is_partly_undone = self.log.partly_undone.contains_key(resource);
                 compare(&super::ForeignChange { resource, module, states, is_partly_undone })
             };
             let reason = match answers.entry(resource).or_insert_with(ask) {
@@ -508,7 +508,7 @@ pub(super) fn names_deleted_file(line: &[Option<String>], steps: &[UndoStep]) ->
 
 /// Returns true for the record of a program whose module has named the undo only after the program's success.
 fn is_undone_by_later_command(log: &Log, index: usize) -> bool {
-    let (_, resource, action) = &log.actions[index];
+    let (number, resource, action) = &log.actions[index];
     let is_program = match action {
         UndoAction::Irreversible(what) => {
             [UndoAction::HAS_RUN, UndoAction::HAS_SENT].iter().any(|start| what.starts_with(start))
@@ -516,10 +516,9 @@ fn is_undone_by_later_command(log: &Log, index: usize) -> bool {
         UndoAction::Repeat(command) => !command.causes.is_empty(),
         _ => false,
     };
-    is_program
-        && log.actions[index..]
-            .iter()
-            .any(|(_, other, later)| other == resource && later.is_inverse())
+    let is_undone = log.partly_undone.get(resource).is_some_and(|undone| undone > number);
+    let mut later = log.actions[index..].iter().filter(|(_, other, _)| other == resource);
+    is_program && (is_undone || later.any(|(.., action)| action.is_inverse()))
 }
 
 fn was_active(context: &HostContext, log: &Log, service: &ObjectName) -> bool {
