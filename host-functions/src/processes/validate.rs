@@ -172,6 +172,13 @@ impl HostContext {
             !denied.iter().any(|pattern| pattern.matches(path))
         });
         if !self.permissions().grant.builtin {
+            // The sandbox shows a planned file even where it would hide the real one.
+            let files = &self.permissions().grant.files;
+            planned.retain(|object| {
+                let path = object.path.as_os_str().as_encoded_bytes();
+                let mut granted = files.read.iter().chain(&files.write);
+                object.content().is_none() || granted.any(|pattern| pattern.matches(path))
+            });
             self.empty_foreign_secrets(&mut planned);
         }
 
