@@ -81,6 +81,24 @@ fn small_module_converges_and_is_undone() {
 }
 
 #[test]
+fn foreign_claim_cancels_no_removal_silently() {
+    let node = node();
+    declare_note(&node, guests::SMALL_NOTE, "text = \"a\"");
+    let note = node.read("site.hcl").replace("/srv/a", "/srv/job/a");
+    let rule = node.read("policy.hcl").replace("/srv/a", "/srv/job/a");
+    node.write("policy.hcl", rule + "builtins { allow = [\"file\"] }");
+
+    let manifest = "manifest {\nname = \"site\"\nremoved = \"delete\"\n}\n";
+    let job = "resource \"file\" \"job\" {\npath = \"/srv/job\"\ncontent = \"a\"\n}\n";
+    node.write("site.hcl", format!("{manifest}{job}"));
+    let _ = node.run(&["apply", "site.hcl", "--policy=policy.hcl"]).success();
+
+    node.write("site.hcl", format!("{manifest}{note}"));
+    let planned = node.run(&["plan", "site.hcl", "--policy=policy.hcl"]);
+    assert!(planned.stdout.contains("`note.a` still needs it"), "{planned}");
+}
+
+#[test]
 fn small_module_passes_module_check() {
     let node = node();
     node.write("note.wasm", guests::SMALL_NOTE);

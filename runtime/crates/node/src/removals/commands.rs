@@ -46,10 +46,10 @@ pub(super) fn renamed_commands(
     recorded.iter().filter(|(id, _)| !declared.contains(id)).filter_map(new_address).collect()
 }
 
-/// Returns true if a declared resource may want what the undo of the command `id` rolls back: another
+/// Returns true if one of these `resources` may want what the undo of the command `id` rolls back: another
 /// command, or a resource on a path that the undo names.
-pub(super) fn may_be_wanted(
-    catalog: &Catalog,
+pub(super) fn may_be_wanted<'c>(
+    resources: impl Iterator<Item = &'c Resource> + Clone,
     id: &ResourceId,
     recorded: &BTreeMap<ResourceId, ResourceRecord>,
 ) -> bool {
@@ -75,10 +75,6 @@ pub(super) fn may_be_wanted(
         qualifier: String::new(),
     });
     undone.any(|undone| {
-        catalog.resources.iter().flat_map(Resource::all_claims).any(|claim| undone.overlaps(claim))
-    }) || catalog
-        .resources
-        .iter()
-        .filter(|resource| resource.id.type_name == id.type_name)
-        .any(may_inherit)
+        resources.clone().flat_map(Resource::all_claims).any(|claim| undone.overlaps(claim))
+    }) || resources.filter(|resource| resource.id.type_name == id.type_name).any(may_inherit)
 }

@@ -57,7 +57,11 @@ pub(super) struct Survey<'r> {
     last_apply: &'r LastApply,
     /// Claims of all declared resources, also on real paths.
     declared: BTreeSet<Claim>,
-    /// Those of them that decide what is in a file.
+    /// Those of built-in types.
+    of_builtin_types: Vec<Claim>,
+    /// The resources of foreign modules, each with its claims.
+    foreign: Vec<(&'r Resource, Vec<Claim>)>,
+    /// Those of all claims that decide what is in a file.
     contents: Vec<Claim>,
     /// Resources whose record passes to another one of their type.
     renamed: BTreeMap<ResourceId, ResourceId>,
@@ -73,12 +77,19 @@ impl<'r> Survey<'r> {
         last_apply: &'r LastApply,
     ) -> Self {
         let resources = &admitted.catalog.resources;
-        let declared = resources
-            .iter()
-            .flat_map(|resource| {
-                with_granted_paths(node, (admitted, resource), resource.all_claims())
-            })
-            .collect();
+        let mut declared = BTreeSet::new();
+        let mut of_builtin_types = Vec::new();
+        let mut foreign = Vec::new();
+        for resource in resources {
+            let claims = with_granted_paths(node, (admitted, resource), resource.all_claims());
+            declared.extend(claims.iter().cloned());
+            if admitted.is_foreign(&resource.id.type_name) {
+                foreign.push((resource, claims));
+            } else {
+                of_builtin_types.extend(claims);
+            }
+        }
+
         let contents = resources
             .iter()
             .flat_map(|resource| {
@@ -95,6 +106,8 @@ impl<'r> Survey<'r> {
             of_other_manifests,
             last_apply,
             declared,
+            of_builtin_types,
+            foreign,
             contents,
             renamed,
         }
@@ -139,6 +152,7 @@ impl<'r> Survey<'r> {
                 }
                 _ => self.undeclared_content(object, &properties),
             },
+            dependent: self.foreign_dependent(object, &properties),
             change: self.change_of_secret_file(object, &properties),
             ..Departure::default()
         }
@@ -193,13 +207,21 @@ impl<'r> Survey<'r> {
     }
 
     fn heir(&self, object: Undeclared<'_>, properties: &Properties) -> Option<Heir> {
+        let type_name = &object.id.type_name;
         if object.claims.is_empty() {
-            let is_wanted =
-                commands::may_be_wanted(&self.admitted.catalog, object.id, self.recorded);
-            return is_wanted.then_some(Heir::Resource);
+            let trusted = self.admitted.catalog.resources.iter().filter(|other| {
+                other.id.type_name == *type_name || !self.admitted.is_foreign(&other.id.type_name)
+            });
+            return commands::may_be_wanted(trusted, object.id, self.recorded)
+                .then_some(Heir::Resource);
         }
+
+        let of_same_type =
+            self.foreign.iter().filter(|(other, _)| other.id.type_name == *type_name);
+        let trusted =
+            self.of_builtin_types.iter().chain(of_same_type.flat_map(|(_, claims)| claims));
         self.declaring_heir(object)
-            .or_else(|| self.path_inside(object, properties).map(Heir::Inside))
+            .or_else(|| path_inside(object, properties, trusted).map(Heir::Inside))
             .or_else(|| self.possible_heir(object).map(|heir| Heir::Possible(heir.id.clone())))
             .or_else(|| {
                 let is_shared = |other: &&ClaimHolding| {
@@ -208,6 +230,19 @@ impl<'r> Survey<'r> {
                 let other = self.of_other_manifests.iter().find(is_shared)?;
                 Some(Heir::Manifest(other.owner.clone(), other.held.resource.clone()))
             })
+    }
+
+    /// Returns a foreign resource with a path that the removal may affect. It is no heir, because a
+    /// module could then cancel the removal of an object outside its grant, and the run would succeed.
+    fn foreign_dependent(&self, object: Undeclared<'_>, properties: &Properties) -> Option<String> {
+        let (dependent, _) = self.foreign.iter().find(|(other, claims)| {
+            if object.claims.is_empty() {
+                commands::may_be_wanted(std::iter::once(*other), object.id, self.recorded)
+            } else {
+                path_inside(object, properties, claims.iter()).is_some()
+            }
+        })?;
+        Some(format!("`{}`", dependent.id))
     }
 
     fn is_declared(&self, claim: &Claim) -> bool {
@@ -254,38 +289,6 @@ impl<'r> Survey<'r> {
                 .iter()
                 .filter(|other| other.overlaps(file))
                 .all(Claim::is_on_part_of_file)
-    }
-
-    /// Returns a declared path that would go with the directory of the object.
-    fn path_inside(&self, object: Undeclared<'_>, properties: &Properties) -> Option<String> {
-        // Resources that each own a part of a tree share its directory, and none deletes it.
-        if object
-            .claims
-            .iter()
-            .any(|claim| claim.is_on_part_of_file() && claim.key.0.ends_with(b"/**"))
-        {
-            return None;
-        }
-
-        let directory = own_claim(object.id, object.claims).filter(|claim| {
-            claim.domain == PATH
-                && matches!(claim.qualifier.as_str(), "" | REST_QUALIFIER | DIRECTORY_QUALIFIER)
-        })?;
-
-        // A resource that lists its files can delete them, and leave the directory to others.
-        let removal = &object.recorded.removal;
-        let is_selective = removal.successor.is_some() || removal.access.is_some();
-        let is_at_risk = |name: &[u8]| match &properties.files {
-            Some(files) if is_selective => files.iter().any(|file| file.as_bytes() == name),
-            _ => true,
-        };
-
-        let prefix = [directory.key.0.as_slice(), b"/"].concat();
-        let inner = self.declared.iter().find(|claim| {
-            claim.domain == PATH
-                && claim.key.0.strip_prefix(prefix.as_slice()).is_some_and(is_at_risk)
-        })?;
-        Some(inner.key.to_string())
     }
 
     /// Returns a resource whose claims do not show whether it declares the object.
@@ -505,4 +508,36 @@ pub(super) fn declared_right(
     let right =
         description.attributes.iter().map(|attribute| &attribute.name).find(gives_access)?;
     (declared["ensure"] != ABSENT).then(|| right.clone())
+}
+
+/// Returns the first path of these `claims` that would go with the directory of the object.
+fn path_inside<'c>(
+    object: Undeclared<'_>,
+    properties: &Properties,
+    claims: impl Iterator<Item = &'c Claim>,
+) -> Option<String> {
+    // Resources that each own a part of a tree share its directory, and none deletes it.
+    if object.claims.iter().any(|claim| claim.is_on_part_of_file() && claim.key.0.ends_with(b"/**"))
+    {
+        return None;
+    }
+
+    let directory = own_claim(object.id, object.claims).filter(|claim| {
+        claim.domain == PATH
+            && matches!(claim.qualifier.as_str(), "" | REST_QUALIFIER | DIRECTORY_QUALIFIER)
+    })?;
+
+    // A resource that lists its files can delete them, and leave the directory to others.
+    let removal = &object.recorded.removal;
+    let is_selective = removal.successor.is_some() || removal.access.is_some();
+    let is_at_risk = |name: &[u8]| match &properties.files {
+        Some(files) if is_selective => files.iter().any(|file| file.as_bytes() == name),
+        _ => true,
+    };
+
+    let prefix = [directory.key.0.as_slice(), b"/"].concat();
+    let inner = claims.filter(|claim| {
+        claim.domain == PATH && claim.key.0.strip_prefix(prefix.as_slice()).is_some_and(is_at_risk)
+    });
+    Some(inner.min()?.key.to_string())
 }
