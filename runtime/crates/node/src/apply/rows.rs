@@ -32,6 +32,8 @@ pub struct Row {
     pub prerequisites: Vec<usize>,
     /// Those of `prerequisites` that need not succeed.
     pub optional_prerequisites: BTreeSet<usize>,
+    /// Those of `prerequisites` that only the foreign module of the resource asks for.
+    pub chosen_prerequisites: BTreeSet<usize>,
     /// Units of the services that subscribe to the resource.
     pub subscribed_units: BTreeSet<String>,
     /// Paths that runs have created for earlier objects of the resource.
@@ -101,6 +103,24 @@ impl<'c> RowJoin<'c> {
         for edge in declared {
             rows[positions[&edge.dependent]]
                 .optional_prerequisites
+                .remove(&positions[&edge.prerequisite]);
+        }
+
+        // It may also put its resource after any other, and so hold back the later deletion of that one.
+        let is_chosen = |edge: &&Edge| {
+            edge.reason.is_derived()
+                && admitted.is_foreign(&edge.dependent.type_name)
+                && edge.prerequisite.type_name != edge.dependent.type_name
+        };
+        let (chosen, declared): (Vec<_>, Vec<_>) = catalog.edges.iter().partition(is_chosen);
+        for edge in chosen {
+            rows[positions[&edge.dependent]]
+                .chosen_prerequisites
+                .insert(positions[&edge.prerequisite]);
+        }
+        for edge in declared {
+            rows[positions[&edge.dependent]]
+                .chosen_prerequisites
                 .remove(&positions[&edge.prerequisite]);
         }
 

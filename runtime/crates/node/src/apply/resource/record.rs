@@ -138,6 +138,7 @@ impl ResourceTurn<'_> {
                 .row
                 .prerequisites
                 .iter()
+                .filter(|index| !self.row.chosen_prerequisites.contains(index))
                 .map(|index| self.resolved.catalog().resources[*index].id.clone())
                 .collect();
             removal.subscribers =
