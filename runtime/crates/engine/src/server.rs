@@ -3,8 +3,6 @@
 //! A module could lie in each answer. So the host reads the attribute itself, requires that value in
 //! each desired state that follows from it, and allows no effect on another server.
 
-use std::collections::BTreeSet;
-
 use host_access::objects::http::{lacks_server, parse_server};
 use host_access::{Domain, HEADER_OF_SERVER, SECRET, SecretForm, is_configuration_slot};
 use runtime_model::catalog::Effect;
@@ -39,24 +37,15 @@ pub(crate) fn check_description(description: &Description) -> Result<(), String>
         );
     }
 
-    // With a second header, a module could have the server store a token, and read it back later.
-    let headers =
-        description.capabilities.iter().filter_map(|request| {
-            match SecretForm::of_module(&request.action) {
-                Ok(SecretForm::Header { name, .. }) => Some(name),
-                _ => None,
-            }
-        });
-    let headers: BTreeSet<String> = headers.collect();
-    if headers.len() > 1 {
-        return Err("a type with a server can have only one header for tokens".into());
-    }
-    // Servers repeat other headers, such as `X-Request-Id`, in their answers.
-    let is_usual =
-        |name: &String| ["authorization", "token", "key"].iter().any(|end| name.ends_with(end));
-    if !headers.iter().all(is_usual) {
+    // A server may store or repeat any other header, so that the module could read the token back.
+    let has_other_header = |request: &Capability| {
+        let form = SecretForm::of_module(&request.action);
+        matches!(form, Ok(SecretForm::Header { name, .. }) if name != "authorization")
+    };
+    if description.capabilities.iter().any(has_other_header) {
         return Err(
-            "the header of a token must be `Authorization`, or end in `Token` or `Key`".into()
+            "if the manifest names the server, a token can go only into the header `Authorization`"
+                .into(),
         );
     }
 
