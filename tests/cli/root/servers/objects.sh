@@ -160,6 +160,13 @@ scenario() {
     exits 0 grep -c token-3001 3001.log
     exits 1 grep token-3002 3001.log
 
+    : An object of another server is not the created one, although it has the same id.
+    begin; site 'a a one 3001'; sed -i /^removed/d site.hcl; exits 0 apply
+    cp 3001/a 3002/a
+    site 'a a one 3002'; sed -i /^removed/d site.hcl; exits 0 apply
+    site 'a b one 3002'; sed -i /^removed/d site.hcl; apply || true
+    [ -e 3001/a ]; [ -e 3002/a ]; exits 1 grep token-3002 3001.log
+
     : An undo that cannot bring the old object back keeps the new one.
     begin; cp with_password.wasm object.wasm
     site 'a a one 3001'; suggest; exits 0 apply

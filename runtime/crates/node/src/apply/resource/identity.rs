@@ -17,7 +17,7 @@ use serde_json::Value as Json;
 use super::ResourceTurn;
 use crate::apply::verdict;
 use crate::apply::verdict::{AttemptActivity, FailureVerdict};
-use crate::resolve::is_configuration_slot;
+use crate::resolve::{ResolvedResource, is_configuration_slot};
 
 /// The object that a record describes, as it is now.
 pub(super) enum RecordedObject {
@@ -40,6 +40,15 @@ pub(super) fn other_object_reason(selectors: &Selectors) -> String {
     let proof =
         selectors.stable_id.as_ref().map(|id| format!(": its `{id}` is not the recorded one"));
     format!("another object has the same name{}", proof.unwrap_or_default())
+}
+
+/// Returns true if a type for an API has recorded an object at another server than that of today.
+/// Its id means nothing at the new server, and the secrets of today must not reach the old one.
+pub(super) fn is_at_other_server(resolved: &ResolvedResource, recorded: &ResourceRecord) -> bool {
+    resolved.module().description().server.as_deref().is_some_and(|server| {
+        let [last, desired] = [&recorded.inputs, &resolved.desired].map(CanonicalJson::json);
+        last[CONFIGURATION_BLOCK][server] != desired[CONFIGURATION_BLOCK][server]
+    })
 }
 
 impl ResourceTurn<'_> {
@@ -216,7 +225,7 @@ impl ResourceTurn<'_> {
     async fn check_intended(&self, intended: &ResourceRecord) -> Option<InSyncReading> {
         // No record says which credentials that server has had.
         let has_credentials = self.resolved.secrets.iter().any(is_configuration_slot);
-        if self.would_reach_other_server(intended)
+        if is_at_other_server(self.resolved, intended)
             || (has_credentials && self.has_other_location(intended))
         {
             return None;
@@ -245,26 +254,11 @@ impl ResourceTurn<'_> {
         let Some(recorded) = self.recorded() else {
             return false;
         };
-        if self.would_reach_other_server(recorded) {
-            return true;
-        }
         if !self.resolved.secrets.iter().any(is_configuration_slot) {
             return false;
         }
         self.has_other_location(recorded)
             && recorded.secrets != self.run.fingerprints.of(self.resolved)
-    }
-
-    /// Returns true if a type for an API uses secrets, and the record has another server than today.
-    /// It asks only the description, because a module can hide the secrets in its states.
-    fn would_reach_other_server(&self, recorded: &ResourceRecord) -> bool {
-        let description = self.resolved.module().description();
-        let Some(server) = description.server.as_deref() else { return false };
-
-        let last = self.recorded_desired_state(recorded).json();
-        let desired = self.resolved.desired.json();
-        description.capabilities.iter().any(|request| request.interface == "secrets")
-            && last[CONFIGURATION_BLOCK][server] != desired[CONFIGURATION_BLOCK][server]
     }
 
     /// Returns true if the block `configuration` of a record names another place than that of today.

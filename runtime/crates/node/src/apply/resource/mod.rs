@@ -242,11 +242,14 @@ impl<C: Into<Conclusion>> From<C> for AfterCheck {
 
 impl<'a> ResourceTurn<'a> {
     fn new(run: &'a Arc<WalkState>, resolved: &'a ResolvedResource, started: Instant) -> Self {
+        let recorded = run.rows[resolved.index].record.as_ref();
+        let recorded = recorded.filter(|record| !identity::is_at_other_server(resolved, record));
+
         Self {
             run,
             resolved,
             row: &run.rows[resolved.index],
-            recorded: run.rows[resolved.index].record.as_ref().map(Cow::Borrowed),
+            recorded: recorded.map(Cow::Borrowed),
             started,
             requested_actions: Vec::new(),
             group: group::control_group_for(resolved),
