@@ -82,20 +82,28 @@ fn small_module_converges_and_is_undone() {
 
 #[test]
 fn foreign_claim_cancels_no_removal_silently() {
-    let node = node();
-    declare_note(&node, guests::SMALL_NOTE, "text = \"a\"");
-    let note = node.read("site.hcl").replace("/srv/a", "/srv/job/a");
-    let rule = node.read("policy.hcl").replace("/srv/a", "/srv/job/a");
-    node.write("policy.hcl", rule + "builtins { allow = [\"file\"] }");
-
     let manifest = "manifest {\nname = \"site\"\nremoved = \"delete\"\n}\n";
-    let job = "resource \"file\" \"job\" {\npath = \"/srv/job\"\ncontent = \"a\"\n}\n";
-    node.write("site.hcl", format!("{manifest}{job}"));
-    let _ = node.run(&["apply", "site.hcl", "--policy=policy.hcl"]).success();
+    for (type_name, content, claimed, is_stuck) in [
+        ("file", "content = \"a\"", "/srv/job/a", true),
+        ("tree", "files = { a = \"a\" }", "/srv/job", true),
+        // The module may write the whole file anyway.
+        ("file", "content = \"a\"", "/srv/job", false),
+    ] {
+        let node = node();
+        declare_note(&node, guests::SMALL_NOTE, "text = \"a\"");
+        let note = node.read("site.hcl").replace("/srv/a", claimed);
+        let rule = node.read("policy.hcl").replace("/srv/a", claimed);
+        node.write("policy.hcl", rule + "builtins { allow = [\"file\", \"tree\"] }");
 
-    node.write("site.hcl", format!("{manifest}{note}"));
-    let planned = node.run(&["plan", "site.hcl", "--policy=policy.hcl"]);
-    assert!(planned.stdout.contains("`note.a` still needs it"), "{planned}");
+        let job =
+            format!("resource \"{type_name}\" \"job\" {{\npath = \"/srv/job\"\n{content}\n}}\n");
+        node.write("site.hcl", format!("{manifest}{job}"));
+        let _ = node.run(&["apply", "site.hcl", "--policy=policy.hcl"]).success();
+
+        node.write("site.hcl", format!("{manifest}{note}"));
+        let planned = node.run(&["plan", "site.hcl", "--policy=policy.hcl"]);
+        assert_eq!(planned.stdout.contains("`note.a` still needs it"), is_stuck, "{planned}");
+    }
 }
 
 #[test]

@@ -75,6 +75,12 @@ impl AdmittedBundle {
         self.modules.get(type_name).is_some_and(|module| !module.grant.builtin)
             || providers.any(|provider| !provider.grant.builtin)
     }
+
+    /// Returns true if the claims of `heir` can show that an object of `recorded` is still declared.
+    /// A foreign module could otherwise keep any object that only overlaps its grant.
+    pub(crate) fn may_inherit(&self, heir: &TypeName, recorded: &TypeName) -> bool {
+        heir == recorded || !self.is_foreign(heir)
+    }
 }
 
 /// A provider that may run on this node.

@@ -165,7 +165,9 @@ impl GatedAccess {
             }
 
             let is_same = |other: &Claim| other.overlaps(claim) && !other.can_coexist_with(claim);
-            let heirs = declared.iter().filter(|(_, claims)| claims.iter().any(is_same));
+            let heirs = declared.iter().filter(|(heir, claims)| {
+                admitted.may_inherit(&heir.type_name, &id.type_name) && claims.iter().any(is_same)
+            });
             let address = old_object_address(id, claim).unwrap_or_else(|| id.clone());
             let why = "its `control` is false now, but it may still give access; to delete it, leave it out with \
                        `for_each` instead";

@@ -1,6 +1,6 @@
 //! Collects the facts about an object whose resource has left its manifest, for [`decide`](super::decide()).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use host_access::{Domain, PATH};
 use host_functions::Node;
@@ -47,6 +47,31 @@ impl Undeclared<'_> {
     }
 }
 
+/// Claims of declared resources, also on real paths.
+#[derive(Default)]
+struct DeclaredClaims {
+    all: Vec<Claim>,
+    /// Those that decide what is in a file.
+    contents: Vec<Claim>,
+}
+
+impl DeclaredClaims {
+    /// Returns true if these claims declare the object of `claim`, or some of it.
+    fn declare(&self, claim: &Claim) -> bool {
+        let is_same = |other: &Claim| other.overlaps(claim) && !other.can_coexist_with(claim);
+        if claim.is_on_part_of_file() {
+            self.contents.iter().any(|other| is_same(other) || may_be_respelled(claim, other))
+        } else {
+            self.all.iter().any(is_same)
+        }
+    }
+
+    /// Returns true if these claims include everything that `object` has claimed.
+    fn cover(&self, object: Undeclared<'_>) -> bool {
+        object.claims.iter().all(|claim| self.all.iter().any(|other| other.covers(claim)))
+    }
+}
+
 /// What a run knows about the manifest, the records and the node, before its first change.
 pub(super) struct Survey<'r> {
     admitted: &'r AdmittedBundle,
@@ -55,14 +80,10 @@ pub(super) struct Survey<'r> {
     recorded: &'r BTreeMap<ResourceId, ResourceRecord>,
     of_other_manifests: &'r [ClaimHolding],
     last_apply: &'r LastApply,
-    /// Claims of all declared resources, also on real paths.
-    declared: BTreeSet<Claim>,
-    /// Those of built-in types.
-    of_builtin_types: Vec<Claim>,
+    /// The claims of all resources of built-in types.
+    builtin: DeclaredClaims,
     /// The resources of foreign modules, each with its claims.
-    foreign: Vec<(&'r Resource, Vec<Claim>)>,
-    /// Those of all claims that decide what is in a file.
-    contents: Vec<Claim>,
+    foreign: Vec<(&'r Resource, DeclaredClaims)>,
     /// Resources whose record passes to another one of their type.
     renamed: BTreeMap<ResourceId, ResourceId>,
 }
@@ -76,28 +97,21 @@ impl<'r> Survey<'r> {
         (own, of_other_manifests): (&ClaimsOf, &'r [ClaimHolding]),
         last_apply: &'r LastApply,
     ) -> Self {
-        let resources = &admitted.catalog.resources;
-        let mut declared = BTreeSet::new();
-        let mut of_builtin_types = Vec::new();
+        let mut builtin = DeclaredClaims::default();
         let mut foreign = Vec::new();
-        for resource in resources {
-            let claims = with_granted_paths(node, (admitted, resource), resource.all_claims());
-            declared.extend(claims.iter().cloned());
+        for resource in &admitted.catalog.resources {
+            let holder = (admitted, resource);
+            let all = with_granted_paths(node, holder, resource.all_claims());
+            let contents = with_granted_paths(node, holder, content_claims(admitted, resource));
             if admitted.is_foreign(&resource.id.type_name) {
-                foreign.push((resource, claims));
+                foreign.push((resource, DeclaredClaims { all, contents }));
             } else {
-                of_builtin_types.extend(claims);
+                builtin.all.extend(all);
+                builtin.contents.extend(contents);
             }
         }
 
-        let contents = resources
-            .iter()
-            .flat_map(|resource| {
-                with_granted_paths(node, (admitted, resource), content_claims(admitted, resource))
-            })
-            .collect();
         let renamed = heirs(admitted, own, |id| recorded.contains_key(id));
-
         Self {
             admitted,
             node,
@@ -105,12 +119,26 @@ impl<'r> Survey<'r> {
             recorded,
             of_other_manifests,
             last_apply,
-            declared,
-            of_builtin_types,
+            builtin,
             foreign,
-            contents,
             renamed,
         }
+    }
+
+    /// Returns the resources that can inherit the object.
+    fn possible_heirs(&self, object: Undeclared<'_>) -> impl Iterator<Item = &Resource> + Clone {
+        let resources = self.admitted.catalog.resources.iter();
+        let type_name = object.id.type_name.clone();
+        resources.filter(move |other| self.admitted.may_inherit(&other.id.type_name, &type_name))
+    }
+
+    /// Returns the claims that can inherit the object. Those of a foreign module of another type
+    /// count only if they include the whole object, because the module may then change it anyway.
+    fn trusted_claims(&self, object: Undeclared<'_>) -> Vec<&DeclaredClaims> {
+        let foreign = self.foreign.iter().filter(|(other, claims)| {
+            other.id.type_name == object.id.type_name || claims.cover(object)
+        });
+        std::iter::once(&self.builtin).chain(foreign.map(|(_, claims)| claims)).collect()
     }
 
     /// Returns the facts that need no deletion to be prepared. `module` is `None` if the node lacks it.
@@ -179,7 +207,7 @@ impl<'r> Survey<'r> {
             deleted.iter().any(|other| other.name_in(domain).is_some_and(|other| other == name))
         };
         let is_declared = |membership: &Membership| {
-            self.admitted.catalog.resources.iter().any(|resource| {
+            self.possible_heirs(object).any(|resource| {
                 memberships(
                     own_claim(&resource.id, &resource.claims),
                     &self.admitted.properties(resource),
@@ -207,21 +235,16 @@ impl<'r> Survey<'r> {
     }
 
     fn heir(&self, object: Undeclared<'_>, properties: &Properties) -> Option<Heir> {
-        let type_name = &object.id.type_name;
         if object.claims.is_empty() {
-            let trusted = self.admitted.catalog.resources.iter().filter(|other| {
-                other.id.type_name == *type_name || !self.admitted.is_foreign(&other.id.type_name)
-            });
-            return commands::may_be_wanted(trusted, object.id, self.recorded)
+            let heirs = self.possible_heirs(object);
+            return commands::may_be_wanted(heirs, object.id, self.recorded)
                 .then_some(Heir::Resource);
         }
 
-        let of_same_type =
-            self.foreign.iter().filter(|(other, _)| other.id.type_name == *type_name);
-        let trusted =
-            self.of_builtin_types.iter().chain(of_same_type.flat_map(|(_, claims)| claims));
-        self.declaring_heir(object)
-            .or_else(|| path_inside(object, properties, trusted).map(Heir::Inside))
+        let trusted = self.trusted_claims(object);
+        let claims = trusted.iter().flat_map(|claims| &claims.all);
+        self.declaring_heir(object, &trusted)
+            .or_else(|| path_inside(object, properties, claims).map(Heir::Inside))
             .or_else(|| self.possible_heir(object).map(|heir| Heir::Possible(heir.id.clone())))
             .or_else(|| {
                 let is_shared = |other: &&ClaimHolding| {
@@ -239,28 +262,17 @@ impl<'r> Survey<'r> {
             if object.claims.is_empty() {
                 commands::may_be_wanted(std::iter::once(*other), object.id, self.recorded)
             } else {
-                path_inside(object, properties, claims.iter()).is_some()
+                object.claims.iter().any(|claim| claims.declare(claim))
+                    || path_inside(object, properties, claims.all.iter()).is_some()
             }
         })?;
         Some(format!("`{}`", dependent.id))
     }
 
-    fn is_declared(&self, claim: &Claim) -> bool {
-        if claim.is_on_part_of_file() {
-            self.contents.iter().any(|other| {
-                (other.overlaps(claim) && !other.can_coexist_with(claim))
-                    || may_be_respelled(claim, other)
-            })
-        } else {
-            self.declared
-                .iter()
-                .any(|other| other.overlaps(claim) && !other.can_coexist_with(claim))
-        }
-    }
-
     /// Returns the heir if resources of this manifest claim the object, or some of it.
-    fn declaring_heir(&self, object: Undeclared<'_>) -> Option<Heir> {
-        if !object.claims.iter().any(|claim| self.is_declared(claim)) {
+    fn declaring_heir(&self, object: Undeclared<'_>, trusted: &[&DeclaredClaims]) -> Option<Heir> {
+        let is_declared = |claim: &Claim| trusted.iter().any(|claims| claims.declare(claim));
+        if !object.claims.iter().any(is_declared) {
             return None;
         }
 
@@ -268,7 +280,7 @@ impl<'r> Survey<'r> {
             object.claims.iter().filter(|claim| claim.domain == PATH && claim.qualifier.is_empty());
         let is_left_over = |file: &&Claim| {
             object.recorded.removal.created_paths.contains(&file.key)
-                && !self.is_declared(file)
+                && !is_declared(file)
                 && self.node.file_stamp(&file.key.0).is_some()
         };
 
@@ -276,25 +288,17 @@ impl<'r> Survey<'r> {
             Some(file) if !self.renamed.contains_key(object.id) => {
                 Heir::AllBut(file.key.to_string())
             }
-            _ if files.clone().any(|file| self.has_only_parts(file)) => Heir::Parts,
+            _ if files.clone().any(|file| is_declared(file) && has_only_parts(trusted, file)) => {
+                Heir::Parts
+            }
             _ => Heir::Resource,
         })
-    }
-
-    /// Returns true if the manifest declares parts of the file, and not its whole content.
-    fn has_only_parts(&self, file: &Claim) -> bool {
-        self.is_declared(file)
-            && self
-                .contents
-                .iter()
-                .filter(|other| other.overlaps(file))
-                .all(Claim::is_on_part_of_file)
     }
 
     /// Returns a resource whose claims do not show whether it declares the object.
     fn possible_heir(&self, object: Undeclared<'_>) -> Option<&Resource> {
         let access = object.recorded.removal.access.as_deref();
-        self.admitted.catalog.resources.iter().find(|resource| {
+        self.possible_heirs(object).find(|resource| {
             let is_new = || {
                 self.recorded
                     .get(&resource.id)
@@ -370,7 +374,8 @@ impl<'r> Survey<'r> {
             .collect();
         // While the deletion of a part waits, its successor may write the file.
         let shares_file = object.claims.iter().all(|claim| {
-            claim.is_on_part_of_file() && self.contents.iter().any(|other| other.key == claim.key)
+            claim.is_on_part_of_file()
+                && self.builtin.contents.iter().any(|other| other.key == claim.key)
         });
         let last = self.times.last_converged(&addresses, shares_file);
         let (converged, was_repair) = last.unwrap_or_default();
@@ -436,6 +441,12 @@ fn is_respelled(resource: &Resource, held: &[Claim]) -> bool {
     held.iter().filter(|old| old.is_in_own_domain()).any(|old| {
         resource.claims.iter().any(|new| new.domain == old.domain && letters(new) == letters(old))
     })
+}
+
+/// Returns true if no claim is on the whole content of the file.
+fn has_only_parts(declared: &[&DeclaredClaims], file: &Claim) -> bool {
+    let contents = declared.iter().flat_map(|claims| &claims.contents);
+    contents.filter(|other| other.overlaps(file)).all(Claim::is_on_part_of_file)
 }
 
 /// Returns true if a resource of another type may declare the object of `id` in other words: it

@@ -15,7 +15,7 @@ use runtime_model::catalog::{
 use runtime_model::description::ABSENT;
 use runtime_model::digest::AssetDigest;
 use runtime_model::expression::ExpressionKind;
-use runtime_model::ids::ResourceId;
+use runtime_model::ids::{ResourceId, TypeName};
 use runtime_model::secret::has_slot;
 use runtime_state::journal::{Removal, ResourceRecord};
 use runtime_state::{DroppedPart, StateView};
@@ -331,26 +331,36 @@ pub(crate) fn dropped_parts(
     module: impl Fn(&ResourceId) -> Option<Module>,
 ) -> Vec<DroppedPart> {
     let resources = &admitted.catalog.resources;
+    // For each claim, the types of the resources that have it.
     let listed = LazyCell::new(|| {
-        with_real_paths(
-            node,
-            resources.iter().flat_map(|resource| content_claims(admitted, resource)),
-        )
-        .into_iter()
-        .collect::<BTreeSet<_>>()
+        let mut listed = BTreeMap::<Claim, BTreeSet<&TypeName>>::new();
+        for resource in resources {
+            let claims = content_claims(admitted, resource);
+            for claim in with_granted_paths(node, (admitted, resource), claims) {
+                listed.entry(claim).or_default().insert(&resource.id.type_name);
+            }
+        }
+        listed
     });
-    let is_listed = |claim: &Claim| {
-        listed.iter().any(|other| other.overlaps(claim) || may_be_respelled(claim, other))
-    };
-    let is_used = |claim: &Claim| {
-        listed.contains(claim) || with_real_paths(node, [claim]).iter().any(is_listed)
-    };
     let is_among = |claim: &Claim, claims: &BTreeSet<Claim>| {
         with_real_paths(node, [claim]).iter().any(|claim| claims.contains(claim))
     };
 
     let mut dropped = Vec::new();
     for (id, record) in recorded.iter_mut().filter(|(_, record)| record.removal.deletes) {
+        let has_heir = |types: &BTreeSet<&TypeName>| {
+            types.iter().any(|heir| admitted.may_inherit(heir, &id.type_name))
+        };
+        let is_listed = |claim: &Claim| {
+            listed.iter().any(|(other, types)| {
+                (other.overlaps(claim) || may_be_respelled(claim, other)) && has_heir(types)
+            })
+        };
+        let is_used = |claim: &Claim| {
+            listed.get(claim).is_some_and(has_heir)
+                || with_real_paths(node, [claim]).iter().any(is_listed)
+        };
+
         // A resource that may be skipped must not lose its parts.
         let is_gated =
             || resources.iter().any(|resource| resource.id == *id && resource.control.is_some());
