@@ -83,11 +83,10 @@ fn small_module_converges_and_is_undone() {
 #[test]
 fn foreign_claim_cancels_no_removal_silently() {
     let manifest = "manifest {\nname = \"site\"\nremoved = \"delete\"\n}\n";
-    for (type_name, content, claimed, is_stuck) in [
-        ("file", "content = \"a\"", "/srv/job/a", true),
-        ("tree", "files = { a = \"a\" }", "/srv/job", true),
-        // The module may write the whole file anyway.
-        ("file", "content = \"a\"", "/srv/job", false),
+    for (type_name, content, claimed) in [
+        ("file", "content = \"a\"", "/srv/job/a"),
+        ("tree", "files = { a = \"a\" }", "/srv/job"),
+        ("file", "content = \"a\"", "/srv/job"),
     ] {
         let node = node();
         declare_note(&node, guests::SMALL_NOTE, "text = \"a\"");
@@ -102,7 +101,7 @@ fn foreign_claim_cancels_no_removal_silently() {
 
         node.write("site.hcl", format!("{manifest}{note}"));
         let planned = node.run(&["plan", "site.hcl", "--policy=policy.hcl"]);
-        assert_eq!(planned.stdout.contains("`note.a` still needs it"), is_stuck, "{planned}");
+        assert!(planned.stdout.contains("`note.a` still needs it"), "{planned}");
     }
 }
 

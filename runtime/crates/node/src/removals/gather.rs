@@ -65,11 +65,6 @@ impl DeclaredClaims {
             self.all.iter().any(is_same)
         }
     }
-
-    /// Returns true if these claims include everything that `object` has claimed.
-    fn cover(&self, object: Undeclared<'_>) -> bool {
-        object.claims.iter().all(|claim| self.all.iter().any(|other| other.covers(claim)))
-    }
 }
 
 /// What a run knows about the manifest, the records and the node, before its first change.
@@ -132,12 +127,10 @@ impl<'r> Survey<'r> {
         resources.filter(move |other| self.admitted.may_inherit(&other.id.type_name, &type_name))
     }
 
-    /// Returns the claims that can inherit the object. Those of a foreign module of another type
-    /// count only if they include the whole object, because the module may then change it anyway.
+    /// Returns the claims that can inherit the object.
     fn trusted_claims(&self, object: Undeclared<'_>) -> Vec<&DeclaredClaims> {
-        let foreign = self.foreign.iter().filter(|(other, claims)| {
-            other.id.type_name == object.id.type_name || claims.cover(object)
-        });
+        let foreign =
+            self.foreign.iter().filter(|(other, _)| other.id.type_name == object.id.type_name);
         std::iter::once(&self.builtin).chain(foreign.map(|(_, claims)| claims)).collect()
     }
 

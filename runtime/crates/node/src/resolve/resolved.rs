@@ -111,11 +111,6 @@ impl ResolvedResource {
         self.catalog.resources.iter().filter(|other| other.is_removal && other.id != *self.id())
     }
 
-    /// Returns the claims of the [other resources](Self::other_resources).
-    pub fn declared_by_others(&self) -> impl Iterator<Item = &Claim> {
-        self.other_resources().flat_map(Resource::all_claims)
-    }
-
     pub fn semantics(&self) -> &Semantics {
         match (self.semantics.as_deref(), &self.resource().state) {
             (Some(semantics), _) | (None, CatalogState::Compiled { semantics, .. }) => semantics,

@@ -332,8 +332,18 @@ impl ResourceTurn<'_> {
         self.account()?.user(&self.run.node)
     }
 
+    /// Returns the claims of the other resources, except those of foreign modules of other types.
+    /// Such a module could otherwise keep a step from being made outside its grant.
+    pub(super) fn declared_by_others(&self) -> impl Iterator<Item = &Claim> {
+        let is_trusted = |other: &&Resource| {
+            let type_name = &other.id.type_name;
+            *type_name == self.resolved.id().type_name || self.run.modules[type_name].is_builtin()
+        };
+        self.resolved.other_resources().filter(is_trusted).flat_map(Resource::all_claims)
+    }
+
     fn is_declared_by_others(&self, path: &Key) -> bool {
-        self.resolved.declared_by_others().any(|claim| claim.domain == PATH && claim.key == *path)
+        self.declared_by_others().any(|claim| claim.domain == PATH && claim.key == *path)
     }
 
     /// Completes a deletion, or says that the object stays. `departing_user` is the account as it was before.
@@ -413,7 +423,7 @@ impl ResourceTurn<'_> {
             DeletedAccount { account: &account, user, kept_group: None, paths: Vec::new() };
 
         if self.is_undeclared() {
-            let mut claims = self.resolved.declared_by_others();
+            let mut claims = self.declared_by_others();
             let is_declared = claims.any(|claim| account.is_own_group(&claim.domain, &claim.key.0));
             let earlier = self.recorded().and_then(|recorded| recorded.removal.earlier_group);
             deleted.kept_group = earlier.or(is_declared.then_some(user.group));

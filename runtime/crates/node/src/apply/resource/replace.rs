@@ -224,8 +224,7 @@ impl ResourceTurn<'_> {
             .filter(|claim| !self.resolved.claims().any(|own| own.overlaps(claim)))
             .collect();
         let is_used = |claim: &&Claim| {
-            self.resolved
-                .declared_by_others()
+            self.declared_by_others()
                 .chain(&self.run.claims_of_others)
                 .any(|other| other.overlaps(claim) && !other.can_coexist_with(claim))
         };
