@@ -61,12 +61,12 @@ pub struct DeletedAccount<'a> {
     pub user: &'a User,
     /// Id of its own group, if that must outlive the user.
     pub kept_group: Option<u32>,
-    /// Paths besides its home that may still belong to it.
+    /// Paths besides its mail and its crontab that may still belong to it, such as its home.
     pub paths: Vec<&'a [u8]>,
 }
 
 impl Retirement {
-    /// Gives the home, mail and crontab of a deleted user to root, since the next new user gets the same id. Returns a
+    /// Gives the paths, mail and crontab of a deleted user to root, since the next new user gets the same id. Returns a
     /// warning for each step that has failed.
     pub fn clean_up(&mut self, deleted: DeletedAccount<'_>) -> Vec<String> {
         let DeletedAccount { account: Account(name), user, kept_group, paths } = deleted;
@@ -79,7 +79,7 @@ impl Retirement {
         }
 
         let spooled = USER_SPOOL_DIRECTORIES.map(|directory| format!("{directory}/{name}"));
-        let own_paths = spooled.iter().chain([&user.home]).map(String::as_bytes);
+        let own_paths = spooled.iter().map(String::as_bytes);
         for path in paths.into_iter().chain(own_paths) {
             if let Err(error) = self.0.give_to_root(path, user.id) {
                 warnings.push(format!("a later user with this id gets its files: {error}"));

@@ -411,7 +411,6 @@ impl ResourceTurn<'_> {
 
         if *ending == Ending::Changed
             && let Some(user) = departing_user
-            && !self.is_declared_by_others(&Key::from(user.home.as_str()))
         {
             self.clean_up_after_account(&user);
         }
@@ -429,10 +428,16 @@ impl ResourceTurn<'_> {
             deleted.kept_group = earlier.or(is_declared.then_some(user.group));
             deleted.paths = self.run.removed_paths.iter().map(Vec::as_slice).collect();
         }
-        let mut warnings = self.retirement().clean_up(deleted);
 
+        // A manifest that deletes the account and declares its home has said what becomes of that home.
         let home = Key::from(user.home.as_str());
-        if self.is_declared_by_others(&home) {
+        let has_declared_home = self.is_declared_by_others(&home);
+        if self.is_undeclared() || !has_declared_home {
+            deleted.paths.push(user.home.as_bytes());
+        }
+
+        let mut warnings = self.retirement().clean_up(deleted);
+        if self.is_undeclared() && has_declared_home {
             warnings.push(format!(
                 "`{home}` passes to no other user; give it to the new one with `permissions`"
             ));
