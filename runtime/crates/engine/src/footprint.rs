@@ -132,6 +132,10 @@ fn check_path(key: &Key) -> Result<(), String> {
             .split(|byte| *byte == b'/')
             .all(|part| !matches!(part, b"" | b"." | b"..") && part.len() <= 255)
     };
+    // The policy takes `/a**` for one name, and a claim would take it for the start of many.
+    if bytes.ends_with(b"**") {
+        return Err(format!("`{key}` ends in `**`, which must follow a `/`, and only once"));
+    }
     let ok = whole
         || (bytes.len() <= 4_096 && bytes.starts_with(b"/") && !bytes.contains(&0) && parts_ok());
     if ok { Ok(()) } else { Err(format!("`{key}` is not a normalized absolute path")) }
