@@ -56,7 +56,13 @@ impl RealDirectories {
         }
 
         let mut real = claims.split_off(declared_count);
-        real.retain(|claim| limited.iter().any(|grant| grant.files.may_write(&claim.key.0, false)));
+        real.retain(|claim| {
+            let mut patterns = limited.iter().flat_map(|grant| &grant.files.write);
+            match claim.key.0.strip_suffix(b"/**") {
+                Some(directory) => patterns.any(|pattern| pattern.covers_beneath(directory)),
+                None => patterns.any(|pattern| pattern.matches(&claim.key.0)),
+            }
+        });
         claims.extend(real);
     }
 
