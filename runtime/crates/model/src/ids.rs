@@ -190,6 +190,11 @@ name_type! {
 }
 
 impl SecretSlot {
+    /// Returns true if the slot holds a value that an expression reads, and no attribute has.
+    pub fn is_input_of_expression(&self) -> bool {
+        self.0.split_once('/').is_some_and(|(_, attribute)| attribute.contains('#'))
+    }
+
     /// Returns the resource that the slot belongs to, from the text before the first `/`.
     pub fn resource(&self) -> Option<ResourceId> {
         let (resource, _) = self.0.split_once('/')?;

@@ -149,9 +149,14 @@ impl RunSecrets {
         Some(limit)
     }
 
-    /// Returns the value of a slot in the form that is written to files.
+    /// Returns the value of a slot in the form that is written to files. A module can name any slot
+    /// of its resource, so this refuses those of the inputs of an expression.
     pub(super) fn content(&self, slot: &str) -> Option<Zeroizing<Vec<u8>>> {
-        self.slot(&slot.parse().ok()?)?.content()
+        let slot: SecretSlot = slot.parse().ok()?;
+        if slot.is_input_of_expression() {
+            return None;
+        }
+        self.slot(&slot)?.content()
     }
 }
 
