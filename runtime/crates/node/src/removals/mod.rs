@@ -579,7 +579,7 @@ impl Planner<'_> {
         let recorded = configured.as_ref().unwrap_or(recorded);
         let mut resource = removal(id, recorded, modules, &[])?;
         let lost_secrets = self.secrets.restore(
-            &resource,
+            (&resource, module),
             recorded,
             self.admitted,
             &self.context.policy,

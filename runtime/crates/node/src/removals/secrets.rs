@@ -12,7 +12,7 @@ use runtime_policy::Policy;
 use runtime_state::FingerprintKey;
 use runtime_state::journal::{ResourceRecord, SecretOrigin};
 
-use crate::admission::AdmittedBundle;
+use crate::admission::{AdmittedBundle, AdmittedModule};
 use crate::resolve::RunSecrets;
 
 /// The places in which a run can look for a secret.
@@ -65,7 +65,7 @@ impl SecretSources<'_> {
     /// With `may_be_for_other_server`, it reads no credential from the node, where a name can have a new value.
     pub(super) fn restore(
         &self,
-        deletion: &Resource,
+        (deletion, module): (&Resource, &AdmittedModule),
         recorded: &ResourceRecord,
         admitted: &AdmittedBundle,
         policy: &Policy,
@@ -83,6 +83,10 @@ impl SecretSources<'_> {
             .filter(|(slot, _)| desired.contains(slot.as_str()))
         {
             let found = match origin {
+                // The slot of an old object has the address of the declared resource, whose module could use it.
+                _ if !module.grant.builtin && slot.resource().as_ref() != Some(&deletion.id) => {
+                    None
+                }
                 SecretOrigin::Node(_)
                     if may_be_for_other_server && is_configuration_slot(slot.as_str()) =>
                 {
