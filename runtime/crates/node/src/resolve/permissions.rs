@@ -44,6 +44,8 @@ pub(crate) fn for_effects(
         .iter()
         .map(host_effect)
         .filter(|effect| admitted.grant.builtin || effect.claim().is_none());
+    let assets =
+        semantics.assets.iter().filter(|asset| admitted.grant.builtin || is_own(asset, id));
 
     Permissions {
         resource: id.to_string(),
@@ -55,7 +57,7 @@ pub(crate) fn for_effects(
         requested: Arc::clone(&admitted.requested),
         grant: Arc::clone(&admitted.grant),
         effects: effects.iter().map(host_effect).chain(uses).collect(),
-        assets: semantics.assets.iter().map(|asset| asset_permission(asset, sensitivity)).collect(),
+        assets: assets.map(|asset| asset_permission(asset, sensitivity)).collect(),
         reads_secret_files: admitted.grant.builtin
             && semantics.capabilities.iter().any(|name| name == READ_SECRET_FILES),
         holds_data: admitted.module.description().holds_data,
@@ -63,6 +65,14 @@ pub(crate) fn for_effects(
         secret_limit: None,
         provider: None,
     }
+}
+
+/// Returns false for a secret of another resource, and for a credential. Nothing else checks the
+/// assets that a module lists for a deletion.
+fn is_own(asset: &AssetRef, id: &ResourceId) -> bool {
+    asset.slot().is_none_or(|slot| {
+        slot.resource().as_ref() == Some(id) && !super::is_configuration_slot(slot)
+    })
 }
 
 /// Returns the permissions that the host calls of a provider are checked against. They include the
@@ -76,10 +86,12 @@ pub(super) fn of_provider(
 ) -> Permissions {
     let own = if options.sensitive { Sensitivity::Sensitive } else { Sensitivity::Plain };
     let of_type = if semantics.sensitive { Sensitivity::Sensitive } else { Sensitivity::Plain };
-    let assets = options.assets.iter().map(|asset| asset_permission(asset, own));
+    let is_allowed = |asset: &&AssetRef| admitted.grant.builtin || is_own(asset, id);
+    let assets = options.assets.iter().filter(is_allowed).map(|asset| asset_permission(asset, own));
     // An asset is sensitive if either the type or the options treat it as sensitive.
-    let assets =
-        assets.chain(semantics.assets.iter().map(|asset| asset_permission(asset, of_type)));
+    let assets = assets.chain(
+        semantics.assets.iter().filter(is_allowed).map(|asset| asset_permission(asset, of_type)),
+    );
 
     let mut named = BTreeMap::new();
     for (asset, sensitivity) in assets {
