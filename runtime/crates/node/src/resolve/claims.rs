@@ -56,13 +56,7 @@ impl RealDirectories {
         }
 
         let mut real = claims.split_off(declared_count);
-        real.retain(|claim| {
-            let mut patterns = limited.iter().flat_map(|grant| &grant.files.write);
-            match claim.key.0.strip_suffix(b"/**") {
-                Some(directory) => patterns.any(|pattern| pattern.covers_beneath(directory)),
-                None => patterns.any(|pattern| pattern.matches(&claim.key.0)),
-            }
-        });
+        real.retain(|claim| limited.iter().any(|grant| is_writable(grant, claim)));
         claims.extend(real);
     }
 
@@ -267,6 +261,15 @@ impl PathClaims for CatalogClaims {
 
         declared
     }
+}
+
+/// Returns true if `claim` is on a path or a tree that `grant` may write completely.
+pub(super) fn is_writable(grant: &host_access::Grant, claim: &Claim) -> bool {
+    let covers = |pattern: &host_access::PathPattern| match claim.key.0.strip_suffix(b"/**") {
+        Some(directory) => pattern.covers_beneath(directory),
+        None => pattern.matches(&claim.key.0),
+    };
+    claim.domain == host_access::PATH && grant.files.write.iter().any(covers)
 }
 
 #[cfg(test)]

@@ -5,9 +5,7 @@ use std::rc::Rc;
 
 use runtime_engine::declaration::deletion::{absent_state, with_credentials};
 use runtime_engine::declaration::providers::NoOptions;
-use runtime_engine::{
-    DefinitionError, Module, Provider, ValidatedState, canonical_json, on_large_stack,
-};
+use runtime_engine::{DefinitionError, Module, ValidatedState, canonical_json, on_large_stack};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{
     ALL_PARTS_QUALIFIER, Access, CatalogState, Claim, Effect, Footprint, ProviderCandidates,
@@ -89,7 +87,7 @@ fn in_absent_state(
             let known = modules.providers.and_then(|providers| providers.get(&recorded.provider));
             let admitted = known
                 .ok_or_else(|| format!("the provider `{}` is not available", recorded.provider))?;
-            with_provider(id, &admitted.provider, &validated.footprint, &desired).map_err(failed)
+            with_provider(id, admitted, &validated.footprint, &desired).map_err(failed)
         });
         Ok::<_, String>((desired, validated, provider.transpose()?, recorded))
     })?;
@@ -207,13 +205,18 @@ fn additional_read_effects(mut effects: Vec<Effect>, known: &[Effect]) -> Vec<Ef
 /// Returns `provider` without options, as the only one that can serve a resource.
 fn with_provider(
     id: &ResourceId,
-    provider: &Provider,
+    AdmittedProvider { provider, grant, .. }: &AdmittedProvider,
     base: &Footprint,
     desired: &Json,
 ) -> Result<ProviderCandidates, DefinitionError> {
     let options = provider.compile_options(id, Rc::new(NoOptions(provider.clone())))?.desired;
-    let ValidatedState { footprint, semantics, .. } =
+    let ValidatedState { mut footprint, semantics, .. } =
         provider.validate(&options, base, Some(desired))?;
+    // Admission has not seen these claims, and other resources leave a claimed path alone.
+    footprint.claims.retain(|claim| {
+        grant.builtin || claim.is_in_own_domain() || super::claims::is_writable(grant, claim)
+    });
+
     let name = provider.name().clone();
     let candidates =
         [(name.clone(), ProviderOptions::Compiled { options, semantics, added: footprint })].into();
