@@ -204,7 +204,11 @@ impl HostContext {
         let moved = PermittedEffect::in_home(&self.permissions.effects, user, home);
         let resource = &self.permissions.resource;
         for path in moved.iter().filter_map(PermittedEffect::written_path) {
-            self.node.registry().note_in_home(path, resource);
+            // The effects of a recovery are not checked against the policy.
+            if self.permissions.grant.builtin || self.permissions.grant.files.may_write(path, false)
+            {
+                self.node.registry().note_in_home(path, resource);
+            }
             let is_directory = moved.iter().any(|other| host_access::is_beneath(&other.key, path));
             let other =
                 self.node.path_claims().and_then(|claims| claims.other_holder(path, resource));
