@@ -48,7 +48,7 @@ fn declared_type_takes_server_from_manifest() {
 
 #[test]
 #[ignore = "needs root"]
-fn undo_of_requests_spares_what_others_have_changed() {
+fn undo_keeps_edited_api_objects() {
     run_script(include_str!("servers/objects.sh"));
 }
 
