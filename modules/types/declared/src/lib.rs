@@ -109,14 +109,6 @@ impl Declared {
             variables["found"] = all.clone();
             let found = evaluate(step.found.unwrap_or_default(), &variables)?;
 
-            // A server could hide the mark in base64, and have `update` send a secret in another field.
-            let names_secret = |(name, value): (&String, &Value)| {
-                value.to_string().contains(SECRET_MARK) && *value != variables["self"][name]
-            };
-            if found.as_object().is_some_and(|members| members.iter().any(names_secret)) {
-                return Err(Error::new("the answer has the reserved character U+E000"));
-            }
-
             match found {
                 Value::Null if all.is_null() => break,
                 Value::Object(members) if all.is_null() => all = members.into(),

@@ -6,6 +6,8 @@ use runtime_sdk::simple::{Error, Need, Result, Scheme, Value};
 use runtime_sdk::{Attribute, Type};
 use serde::Deserialize;
 
+use crate::step::SECRET_MARK;
+
 // This interface is no part of the contract: only this component gets it.
 wit_bindgen::generate!({
     inline: "
@@ -117,7 +119,29 @@ pub fn outline() -> &'static Outline {
 }
 
 /// Returns the value of an expression. `variables` is an object with the names that it reads.
+///
+/// # Errors
+/// Also if the value has the mark of a secret from an answer, which would let a server choose where a secret goes.
 pub fn evaluate(expression: u32, variables: &Value) -> Result<Value> {
+    let has_mark = |value: &Value| value.to_string().contains(SECRET_MARK);
+    let value = evaluate_unchecked(expression, variables)?;
+    if !has_mark(&value) {
+        return Ok(value);
+    }
+
+    // An answer can hide a mark in any encoding. Only such a mark remains once the real ones are gone.
+    let mut unmarked = variables.clone();
+    for name in ["self", "found"] {
+        let text = variables[name].to_string().replace(SECRET_MARK, "_");
+        unmarked[name] = serde_json::from_str(&text).unwrap_or_default();
+    }
+    if has_mark(&evaluate_unchecked(expression, &unmarked)?) {
+        return Err(Error::new("the answer has the reserved character U+E000"));
+    }
+    Ok(value)
+}
+
+fn evaluate_unchecked(expression: u32, variables: &Value) -> Result<Value> {
     let text = source::evaluate(expression, &variables.to_string()).map_err(Error::new)?;
     serde_json::from_str(&text).map_err(|_| Error::new("a value is nested too deeply"))
 }
