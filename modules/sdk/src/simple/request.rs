@@ -7,7 +7,7 @@ use super::undo::{record_step, require_current_answer};
 use super::{Error, Result, Secret, host};
 use crate::http::{Request as RawRequest, Response};
 use crate::undo::Step;
-use crate::{Encoding, HostError, Text};
+use crate::{Encoding, HostError, Text, Value};
 
 /// Maximum size of a response's body, in bytes.
 const BODY_LIMIT: u32 = 4 << 20;
@@ -27,16 +27,45 @@ pub fn url_encoded(text: &str) -> String {
     text.bytes().map(encode).collect()
 }
 
-/// Converts compact JSON to a text that has a secret in the place of each of its slots.
-fn with_secrets(mut json: &str) -> Text {
+/// Puts `member` at a JSON pointer. Returns `None` unless the parent is an object, or a list with that index.
+fn insert_at(document: &mut Value, pointer: &str, member: Value) -> Option<()> {
+    let (parent, key) = pointer.rsplit_once('/')?;
+    match document.pointer_mut(parent)? {
+        Value::Object(members) => {
+            members.insert(key.replace("~1", "/").replace("~0", "~"), member);
+        }
+        list => *list.get_mut(key.parse::<usize>().ok()?)? = member,
+    }
+    Some(())
+}
+
+/// Returns `body` as JSON, with each secret at its pointer.
+fn json_text(body: &impl Serialize, secrets: &[(&str, Option<&Secret>)]) -> Result<Text> {
+    let mut body = serde_json::to_value(body).map_err(|_| Error::new("the body is no JSON"))?;
+
+    // A body can contain what a server has answered, and that must never choose the place of a secret.
+    if body.to_string().contains(r#""$secret":"#) {
+        return Err(Error::new(
+            "the body has the key `$secret`; pass each secret beside the body, with its JSON pointer",
+        ));
+    }
+    for (pointer, secret) in secrets {
+        let Some(secret) = secret else { continue };
+        insert_at(&mut body, pointer, serde_json::json!(secret)).ok_or_else(|| {
+            Error::new(format!("the body has no place for the JSON pointer `{pointer}`"))
+        })?;
+    }
+
+    let body = body.to_string();
+    let mut rest = body.as_str();
     let mut text = Text::empty();
-    while let Some((before, slot)) = json.split_once(r#"{"$secret":""#)
+    while let Some((before, slot)) = rest.split_once(r#"{"$secret":""#)
         && let Some((slot, after)) = slot.split_once(r#""}"#)
     {
         text = text.plain(before).secret(slot, Encoding::Json);
-        json = after;
+        rest = after;
     }
-    text.plain(json)
+    Ok(text.plain(rest))
 }
 
 /// An HTTP request. [`Need::http_read`](super::Need::http_read) and
@@ -81,11 +110,25 @@ impl Request {
         self
     }
 
-    /// Sets a body of JSON. The host inserts each [`Secret`] in it, which needs
-    /// [`Need::PLAIN_SECRET`](super::Need::PLAIN_SECRET).
+    /// Sets a body of JSON.
+    ///
+    /// # Errors
+    /// If it contains a [`Secret`]. Use [`json_with_secrets`](Self::json_with_secrets).
     pub fn json(self, value: &impl Serialize) -> Result<Self> {
-        let body = serde_json::to_string(value).map_err(|_| Error::new("the body is no JSON"))?;
-        Ok(self.body("application/json", with_secrets(&body)))
+        self.json_with_secrets(value, &[])
+    }
+
+    /// Sets a body of JSON, in which the host puts each secret at its JSON pointer, such as
+    /// `/config/password`. `None` adds nothing. It needs [`Need::PLAIN_SECRET`](super::Need::PLAIN_SECRET).
+    ///
+    /// # Errors
+    /// If `value` lacks the parent of a pointer, or contains a [`Secret`] itself.
+    pub fn json_with_secrets(
+        self,
+        value: &impl Serialize,
+        secrets: &[(&str, Option<&Secret>)],
+    ) -> Result<Self> {
+        Ok(self.body("application/json", json_text(value, secrets)?))
     }
 
     /// Sends a request that changes nothing, and returns the response with any status.
@@ -150,5 +193,46 @@ impl Request {
     /// Returns the method and the URL without its query.
     fn line(&self) -> String {
         format!("{} {}", self.0.method, self.0.url.split('?').next().unwrap_or_default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::bindings::runtime::host::types::TextPart;
+
+    fn body_with_secret(body: &Value, pointer: &str) -> Option<String> {
+        let secret = Secret { slot: "hook.a/password".to_owned() };
+        let text = json_text(body, &[(pointer, Some(&secret)), ("/unset", None)]).ok()?;
+        let parts = text.parts.into_iter().map(|part| match part {
+            TextPart::Plain(text) => text,
+            TextPart::Secret(_) => "SECRET".to_owned(),
+        });
+        Some(parts.collect())
+    }
+
+    #[test]
+    fn secret_goes_only_to_its_pointer() {
+        let placeholder = json!({ "$secret": "hook.a/password" });
+        for (body, pointer, expected) in [
+            (json!({ "a": 1 }), "/b", Some(r#"{"a":1,"b":SECRET}"#)),
+            (json!({ "a": { "b": 1 } }), "/a/b", Some(r#"{"a":{"b":SECRET}}"#)),
+            (json!({}), "/a~1b~0", Some(r#"{"a/b~":SECRET}"#)),
+            (json!([0, 1]), "/1", Some("[0,SECRET]")),
+            (json!([0]), "/1", None),
+            (json!({}), "/a/b", None),
+            (json!({}), "b", None),
+            (json!({ "a": placeholder }), "/b", None),
+            (json!({ "a": { "!": 0, "$secret": "hook.a/password" } }), "/!", None),
+            (
+                json!({ "a": placeholder.to_string() }),
+                "/b",
+                Some(r#"{"a":"{\"$secret\":\"hook.a/password\"}","b":SECRET}"#),
+            ),
+        ] {
+            assert_eq!(body_with_secret(&body, pointer).as_deref(), expected, "{body} {pointer}");
+        }
     }
 }

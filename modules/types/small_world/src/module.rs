@@ -6,7 +6,9 @@
 use runtime_sdk::simple::{Error, Result, Value};
 
 use self::bindings::module::{Answer, Call, Event, resume, start};
-pub use self::bindings::runtime::simple::node::{Error as NodeError, Output, Request, Response};
+pub use self::bindings::runtime::simple::node::{
+    Error as NodeError, Output, Request, Response, Secret as SecretPlace,
+};
 pub use self::bindings::runtime::simple::resource_type::{
     Description, Kind, Need as DescribedNeed, Options, Program,
 };

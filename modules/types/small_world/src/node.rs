@@ -5,8 +5,8 @@ pub use runtime_sdk::simple::read_file;
 use runtime_sdk::simple::{self, Call, Encoding, Error, Result, Text, Value};
 
 use crate::Object;
-use crate::description::{PASSWORD, SERVER, TOKEN, USER, description, token_header, tool};
-use crate::module::{DescribedNeed, Output, Program, Request, Response};
+use crate::description::{Field, PASSWORD, SERVER, TOKEN, USER, description, token_header, tool};
+use crate::module::{DescribedNeed, Kind, Output, Program, Request, Response, SecretPlace};
 
 pub fn write_file(path: &str, text: Option<String>) -> Result<()> {
     match text {
@@ -100,13 +100,37 @@ fn prepare(object: Option<&Object>, from: Request) -> Result<simple::Request> {
         request = request.header(name, value);
     }
 
-    let Some(body) = from.body else { return Ok(request) };
-    if from.headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("content-type")) {
-        return Ok(request.untyped_body(body));
+    let has_own_type =
+        from.headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("content-type"));
+    match from.body {
+        Some(body) if !has_own_type => with_json(request, object, &body, &from.secrets),
+        _ if !from.secrets.is_empty() => {
+            Err(Error::new("a request with `secrets` needs a body of JSON, and no `Content-Type`"))
+        }
+        Some(body) => Ok(request.untyped_body(body)),
+        None => Ok(request),
     }
-    let body: Value = serde_json::from_str(&body)
+}
+
+fn with_json(
+    request: simple::Request,
+    object: &Object,
+    body: &str,
+    places: &[SecretPlace],
+) -> Result<simple::Request> {
+    let body: Value = serde_json::from_str(body)
         .map_err(|_| Error::new("the body is no JSON, so the request needs a `Content-Type`"))?;
-    request.json(&body)
+
+    let mut secrets = Vec::new();
+    for SecretPlace { attribute, pointer } in places {
+        if !Field::named(attribute).is_some_and(|field| field.kind == Kind::Secret) {
+            return Err(Error::new(format!("`{attribute}` is no attribute of the kind `secret`")));
+        }
+        secrets.push((pointer.as_str(), object.secret(attribute)));
+    }
+
+    let secrets: Vec<_> = secrets.iter().map(|(at, secret)| (*at, secret.as_ref())).collect();
+    request.json_with_secrets(&body, &secrets)
 }
 
 /// Returns the header that a need adds to each request.

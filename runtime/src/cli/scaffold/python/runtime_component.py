@@ -69,15 +69,32 @@ class Host:
     def run(self, line, input):
         call(node.run, require_texts(line), input)
 
-    def fetch(self, method, path, headers, body):
-        response = call(node.fetch, node.Request(method, path, headers, body))
+    def fetch(self, method, path, headers, body, secrets):
+        response = call(node.fetch, request_of(method, path, headers, body, secrets))
         return sdk.Response(response.status, response.body, f"`{method} {path.split('?')[0]}`")
 
-    def send(self, method, path, headers, body):
-        call(node.send, node.Request(method, path, headers, body))
+    def send(self, method, path, headers, body, secrets):
+        call(node.send, request_of(method, path, headers, body, secrets))
 
     def log(self, message):
         node.log(message)
+
+
+def request_of(method, path, headers, body, secrets):
+    return node.Request(method, path, headers, body, [node.Secret(*place) for place in secrets])
+
+
+def values_of(text):
+    """Parses values from the host, and puts a Secret in the place of each placeholder."""
+    secrets = {attribute.name for attribute in main.ATTRIBUTES if attribute.kind == "secret"}
+    values = json.loads(text)
+    return {name: sdk.Secret(name) if name in secrets else value for name, value in values.items()}
+
+
+def null_for_secret(value):
+    """The host takes no secret from the result of `get`."""
+    if not isinstance(value, sdk.Secret):
+        raise TypeError(f"the result of `get` has a {type(value).__name__}, which is no JSON")
 
 
 def require_texts(values):
@@ -123,16 +140,16 @@ class ResourceType(exports.ResourceType):
 
     def get(self, declared):
         with reported():
-            found = main.get(json.loads(declared))
-            return None if found is None else json.dumps(found)
+            found = main.get(values_of(declared))
+            return None if found is None else json.dumps(found, default=null_for_secret)
 
     def set(self, declared, found):
         with reported():
-            main.set(json.loads(declared), found and json.loads(found))
+            main.set(values_of(declared), found and values_of(found))
 
     def delete(self, object):
         with reported():
-            main.delete(json.loads(object))
+            main.delete(values_of(object))
 
 
 def rule(name, *arguments):

@@ -105,6 +105,13 @@ class Need:
         return cls("password", ())
 
 
+@dataclass(frozen=True)
+class Secret:
+    """The value of a `secret` attribute, which only the host can read. Put it into a JSON body."""
+
+    attribute: str
+
+
 @dataclass
 class Output:
     exit_code: int
@@ -150,22 +157,38 @@ class Node:
 
     def fetch(self, method, path, body=None, headers=None):
         """Sends a request that changes nothing, and returns its Response with any status."""
-        return self.host.fetch(method, path, list((headers or {}).items()), _text_of(body))
+        return self.host.fetch(method, path, list((headers or {}).items()), *_encode(body))
 
     def send(self, method, path, body=None, headers=None):
         """Sends a request that changes something. Fails unless the status is 2xx.
 
         `body` is a dict or list for JSON, or a text whose `Content-Type` is in `headers`.
         """
-        self.host.send(method, path, list((headers or {}).items()), _text_of(body))
+        self.host.send(method, path, list((headers or {}).items()), *_encode(body))
 
     def log(self, message):
         """Writes a message for the operator."""
         self.host.log(str(message))
 
 
-def _text_of(body):
-    return body if body is None or isinstance(body, str) else json.dumps(body)
+def _encode(body):
+    """Returns the text of a body, and the attribute and JSON pointer of each Secret in it."""
+    secrets = []
+
+    def without_secrets(value, pointer):
+        if isinstance(value, Secret):
+            secrets.append((value.attribute, pointer))
+            return None
+        if isinstance(value, dict):
+            escaped = {key: str(key).replace("~", "~0").replace("/", "~1") for key in value}
+            return {key: without_secrets(value[key], f"{pointer}/{escaped[key]}") for key in value}
+        if isinstance(value, (list, tuple)):
+            return [without_secrets(item, f"{pointer}/{index}") for index, item in enumerate(value)]
+        return value
+
+    if body is None or isinstance(body, str):
+        return body, secrets
+    return json.dumps(without_secrets(body, "")), secrets
 
 
 node = Node()
@@ -175,6 +198,7 @@ class FakeHost:
     """Files, programs and a server in memory, for unit tests. It knows no needs and no policy.
 
     `server(method, path, body)` returns a Response, and `program(line, input)` an Output.
+    The body has null in the place of each Secret.
     """
 
     def __init__(self, server=None, program=None):
@@ -234,10 +258,10 @@ class FakeHost:
         if exit_code := self._program(line, input).exit_code:
             raise Error(f"`{line[0]}` exited with {exit_code}")
 
-    def fetch(self, method, path, headers, body):
+    def fetch(self, method, path, headers, body, secrets):
         return self._server(method, path, body)
 
-    def send(self, method, path, headers, body):
+    def send(self, method, path, headers, body, secrets):
         self._require_change()
         status = self._server(method, path, body).status
         if not 200 <= status < 300:
