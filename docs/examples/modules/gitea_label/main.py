@@ -19,7 +19,7 @@ NEEDS = [
     Need.fetch("GET /api/v1/repos/*/*/labels"),
     Need.send("POST /api/v1/repos/*/*/labels"),
     Need.send("* /api/v1/repos/*/*/labels/*"),
-    Need.token("Authorization: Bearer *"),
+    Need.token("Bearer *"),
 ]
 
 

@@ -37,6 +37,9 @@ impl Need {
     /// Passes secrets on as they are. The module can then learn them, and `policy check` says so.
     pub const PLAIN_SECRET: Self = Self::new(NeedKind::Secret { form: "plain" });
 
+    /// Sends the secrets of the block `configuration` in the header `Authorization`, to the server of the type's [`Origin`].
+    pub const TOKEN: Self = Self::header(ANY_SERVER, "Authorization");
+
     /// Looks up users, and gives files to them.
     pub const OWNERS: Self = Self::new(NeedKind::Owners);
 
@@ -137,13 +140,9 @@ impl Need {
     }
 
     /// Sends secrets in the header `name` of requests to this origin, such as `http://127.0.0.1:3000`.
+    /// A type with an [`Origin`] needs [`Need::TOKEN`] instead.
     pub const fn header(origin: &'static str, name: &'static str) -> Self {
         Self::new(NeedKind::Header { origin, name })
-    }
-
-    /// Sends the secrets of the block `configuration` in this header, to the server of the type's [`Origin`].
-    pub const fn token(header: &'static str) -> Self {
-        Self::header(ANY_SERVER, header)
     }
 
     /// Returns true if one of `needs` is for requests that change a server.

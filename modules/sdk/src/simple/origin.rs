@@ -9,8 +9,8 @@ use crate::{AttributeType, Diagnostic, Type, Value};
 /// Scheme, host and port of a server, such as `https://git.example.org:443`.
 ///
 /// A field of this type belongs to the block `configuration`. The host then lets the resource send
-/// requests only to this server. It puts each secret of that block only into the header that
-/// [`Need::token`](super::Need::token) names, so the module never gets it.
+/// requests only to this server. It puts each secret of that block only into the header `Authorization`
+/// ([`Need::TOKEN`](super::Need::TOKEN)), so the module never gets it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Origin(String);
 

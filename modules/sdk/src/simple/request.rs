@@ -94,7 +94,7 @@ impl Request {
         self
     }
 
-    /// Adds the header `Authorization: Bearer TOKEN`. [`Need::token`](super::Need::token) allows it.
+    /// Adds the header `Authorization: Bearer TOKEN`. [`Need::TOKEN`](super::Need::TOKEN) allows it.
     pub fn bearer(self, token: &Secret) -> Self {
         self.header("Authorization", Text::from("Bearer ").secret(token, Encoding::Raw))
     }

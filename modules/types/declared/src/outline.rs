@@ -217,10 +217,8 @@ impl DeclaredAttribute {
         let steps = outline().steps.iter().filter(|step| step.secrets.contains(&self.name));
         let requests = steps.filter_map(|step| step.request.as_ref());
         let headers = requests.flat_map(|request| {
-            request.secret_headers.iter().map(|name| match &request.origin {
-                Some(origin) => Need::header(origin, name),
-                None => Need::token(name),
-            })
+            let origin = request.origin.as_deref().unwrap_or("*");
+            request.secret_headers.iter().map(|name| Need::header(origin, name))
         });
         let needs: Vec<Need> = match (self.form.as_deref(), self.scheme()) {
             (None, _) => Vec::new(),

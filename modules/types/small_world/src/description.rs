@@ -188,8 +188,11 @@ fn needs_of(need: &'static DescribedNeed) -> Vec<Need> {
         }
         DescribedNeed::Fetch(pattern) => vec![Need::http_read(request_pattern(pattern))],
         DescribedNeed::Send(pattern) => vec![Need::http_change(request_pattern(pattern))],
-        DescribedNeed::Token(header) => vec![Need::token(token_header(header).0)],
-        DescribedNeed::Password => vec![Need::token("Authorization")],
+        DescribedNeed::Token(header) => {
+            token_scheme(header);
+            vec![Need::TOKEN]
+        }
+        DescribedNeed::Password => vec![Need::TOKEN],
     }
 }
 
@@ -198,13 +201,10 @@ fn request_pattern(pattern: &str) -> &str {
     pattern
 }
 
-/// Returns the name of the header, and its texts before and after the token.
-pub fn token_header(header: &str) -> (&str, &str, &str) {
-    let parts = header.split_once(':').and_then(|(name, value)| {
-        let (before, after) = value.trim().split_once('*')?;
-        Some((name, before, after))
-    });
-    parts.expect("the need `token` is a header with a `*`, such as `Authorization: Bearer *`")
+/// Returns the text before the token in the header `Authorization`.
+pub fn token_scheme(header: &str) -> &str {
+    let scheme = header.strip_suffix('*').filter(|scheme| !scheme.contains(':'));
+    scheme.expect("the need `token` is the value of the header `Authorization`, such as `Bearer *`")
 }
 
 pub fn tool(program: &'static Program) -> Tool {

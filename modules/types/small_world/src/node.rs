@@ -5,7 +5,7 @@ pub use runtime_sdk::simple::read_file;
 use runtime_sdk::simple::{self, Call, Encoding, Error, Result, Text, Value};
 
 use crate::Object;
-use crate::description::{Field, PASSWORD, SERVER, TOKEN, USER, description, token_header, tool};
+use crate::description::{Field, PASSWORD, SERVER, TOKEN, USER, description, token_scheme, tool};
 use crate::module::{DescribedNeed, Kind, Output, Program, Request, Response, SecretPlace};
 
 pub fn write_file(path: &str, text: Option<String>) -> Result<()> {
@@ -96,8 +96,8 @@ fn prepare(object: Option<&Object>, from: Request) -> Result<simple::Request> {
     for (name, value) in &from.headers {
         request = request.header(name, value);
     }
-    for (name, value) in description().needs.iter().filter_map(|need| credential(object, need)) {
-        request = request.header(name, value);
+    for value in description().needs.iter().filter_map(|need| authorization(object, need)) {
+        request = request.header("Authorization", value);
     }
 
     let has_own_type =
@@ -133,19 +133,15 @@ fn with_json(
     request.json_with_secrets(&body, &secrets)
 }
 
-/// Returns the header that a need adds to each request.
-fn credential(object: &Object, need: &'static DescribedNeed) -> Option<(&'static str, Text)> {
+/// Returns the value of the header `Authorization` that a need adds to each request.
+fn authorization(object: &Object, need: &DescribedNeed) -> Option<Text> {
     match need {
         DescribedNeed::Token(header) => {
-            let (name, before, after) = token_header(header);
-            Some((
-                name,
-                Text::from(before).secret(object.secret(TOKEN)?, Encoding::Raw).plain(after),
-            ))
+            Some(Text::from(token_scheme(header)).secret(object.secret(TOKEN)?, Encoding::Raw))
         }
         DescribedNeed::Password => {
             let login = Encoding::Basic(object.0[USER].as_str()?);
-            Some(("Authorization", Text::from("Basic ").secret(object.secret(PASSWORD)?, login)))
+            Some(Text::from("Basic ").secret(object.secret(PASSWORD)?, login))
         }
         _ => None,
     }

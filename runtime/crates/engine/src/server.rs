@@ -44,7 +44,8 @@ pub(crate) fn check_description(description: &Description) -> Result<(), String>
     };
     if description.capabilities.iter().any(has_other_header) {
         return Err(
-            "if the manifest names the server, a token can go only into the header `Authorization`"
+            "if the manifest names the server, a token can go only into the header `Authorization`; \
+             for another header, give the type a constant origin"
                 .into(),
         );
     }

@@ -31,7 +31,7 @@ impl Object {
 
 impl Simple for Object {
     const NEEDS: &[Need] =
-        &[Need::http_read("GET /*"), Need::http_change("* /*"), Need::token("Authorization")];
+        &[Need::http_read("GET /*"), Need::http_change("* /*"), Need::TOKEN];
 
     fn rules() -> Rules {
         Rules::new().stable_id("id").replace("name")

@@ -36,7 +36,7 @@ impl Simple for Hook {
         Need::http_read("GET /api/v1/repos/*/*/hooks"),
         Need::http_change("POST /api/v1/repos/*/*/hooks"),
         Need::http_change("* /api/v1/repos/*/*/hooks/*"),
-        Need::token("Authorization"),
+        Need::TOKEN,
     ];
 
     fn rules() -> Rules {

@@ -95,9 +95,9 @@ class Need:
         return cls("send", (pattern,))
 
     @classmethod
-    def token(cls, header="Authorization: Bearer *"):
-        """The host adds this header to each request, with the `token` of the manifest."""
-        return cls("token", (header,))
+    def token(cls, authorization="Bearer *"):
+        """The host adds this header `Authorization` to each request, with the `token` of the manifest."""
+        return cls("token", (authorization,))
 
     @classmethod
     def password(cls):
