@@ -190,6 +190,7 @@ fn module_with_hash_and_header_does_not_learn_password() {
         ("secret-in-body", &["http://127.0.0.1:8080/api/store"], "plain"),
         ("secret-in-file", &[], "plain"),
         ("http-read", &["http://127.0.0.1:8080/api/echo"], "withholds"),
+        ("padded-header", &["http://127.0.0.1:8080/api/store"], "alone in its header"),
         ("guess", &guesses.map(|guess| &guess[..1]), "4"),
     ] {
         let applied = site.step("apply", step, arguments, WITH_SECRET);

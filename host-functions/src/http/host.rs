@@ -1,7 +1,7 @@
 //! Host functions of `http`. No trace repeats them.
 
 use host_access::objects::http::overrides_method;
-use host_access::{HttpTarget, NodePath, is_configuration_slot};
+use host_access::{HttpTarget, NodePath, SecretForm};
 use host_base::error::HostCallError;
 use ureq::http::HeaderName;
 
@@ -59,18 +59,17 @@ impl wit::Host for HostContext {
 }
 
 impl HostContext {
-    /// Converts the request of a guest. Fails if it puts a credential where a server might repeat a part of it.
+    /// Converts the request of a guest. Fails if it pads a secret that it may not use as `plain`, because a
+    /// server might then repeat only a part of that secret.
     pub(super) fn http_request(&self, from: wit::Request) -> Result<HttpRequest, HostCallError> {
         let request = HttpRequest::try_from(from)?;
-        if !self.permissions().has_server {
-            return Ok(request);
-        }
+        let is_credential = |slot: &str| !self.permissions().allows_form(slot, &SecretForm::Plain);
 
         // A server joins the headers with one name, which would pad the credential too.
         let dashed = |name: &HeaderName| name.as_str().replace(['_', '.'], "-");
         for (name, value) in &request.headers {
             let count = request.headers.iter().filter(|(it, _)| dashed(it) == dashed(name)).count();
-            if value.slots().any(is_configuration_slot) && (count > 1 || !value.is_credential()) {
+            if value.slots().any(is_credential) && (count > 1 || !value.is_credential()) {
                 return Err(HostCallError::invalid(format!(
                     "a token must be alone in its header, or follow `{}`",
                     crate::secrets::text::TOKEN_SCHEMES.join("`, `")

@@ -48,6 +48,13 @@ impl Errand {
                 let response = request.try_read()?;
                 Ok(format!("{} {}", response.status, String::from_utf8_lossy(&response.body)))
             }
+            "padded-header" => {
+                let padded = Text::from("A".repeat(100)).secret(secret()?, Encoding::Raw);
+                Request::new("GET", first)
+                    .header("Authorization", padded)
+                    .try_read()
+                    .map(|_| done(()))
+            }
             "http-change" => {
                 Request::new("POST", first).body("text/plain", "new").change().map(done)
             }
