@@ -60,7 +60,7 @@ pub struct SecretLimit {
     pub accounts: Option<BTreeSet<String>>,
     /// Allowed forms, for each secret. A slot may combine secrets, so it needs a form in all.
     pub forms: Vec<AllowedForms>,
-    /// Replaces `forms` for the slots whose value is one whole secret.
+    /// Replaces `forms` for the slots whose value is one whole secret, of the node or of the bundle.
     pub forms_by_slot: BTreeMap<String, Vec<AllowedForms>>,
     /// The same as `forms`, by the name of the secret. An undo compares them with the policy of its day.
     #[serde(default)]

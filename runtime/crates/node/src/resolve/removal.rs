@@ -280,7 +280,7 @@ impl ResolvedResource {
             let (_, attribute) = slot.as_str().split_once('/')?;
             if is_configuration_slot(slot) {
                 let copy = format!("{}/{attribute}", self.id().slot_path());
-                secrets.copy(slot, copy.parse().ok()?);
+                secrets.copy((sibling.id(), slot), (self.id(), copy.parse().ok()?));
                 text = text.replace(slot.as_str(), &copy);
             }
         }
@@ -289,28 +289,8 @@ impl ResolvedResource {
         let semantics = self.module().validate(&desired).ok()?.semantics;
         let state = CatalogState::Compiled { desired: canonical_json(&desired).ok()?, semantics };
         let mut configured = self.with_resource(Resource { state, ..self.resource().clone() });
-        configured.secret_limit = configured.limit_with_credentials_of(sibling);
+        configured.secret_limit = secrets.limit(self.id(), &configured.secrets).map(Box::new);
         Some(configured)
-    }
-
-    /// Returns the limit of this deletion once it has the credentials of `sibling`. Its other secrets
-    /// keep their own limit.
-    fn limit_with_credentials_of(&self, sibling: &Self) -> Option<Box<host_access::SecretLimit>> {
-        let has_other_secrets = !self.secrets.iter().all(is_configuration_slot);
-        let mut limit = match &self.secret_limit {
-            Some(own) if has_other_secrets => own.clone(),
-            _ => return sibling.secret_limit.clone(),
-        };
-
-        for slot in sibling.secrets.iter().filter(|slot| is_configuration_slot(slot)) {
-            let (_, attribute) = slot.as_str().split_once('/').unwrap_or_default();
-            let forms = sibling.secret_limit.as_ref().map(|theirs| {
-                theirs.forms_by_slot.get(slot.as_str()).unwrap_or(&theirs.forms).clone()
-            });
-            let copy = format!("{}/{attribute}", self.id().slot_path());
-            limit.forms_by_slot.insert(copy, forms.unwrap_or_default());
-        }
-        Some(limit)
     }
 }
 

@@ -18,6 +18,8 @@ use crate::secrets::NodeSecrets;
 
 pub struct RunSecrets {
     values: RwLock<Secrets>,
+    /// The values that the bundle has brought. No rule of the policy limits them.
+    of_bundle: Vec<SecretValue>,
     node: NodeSecrets,
     readers: SecretReaders,
     /// The secrets of the node that each resource has read, with their limits.
@@ -32,6 +34,7 @@ impl RunSecrets {
         let values = admitted.bundle.secrets().clone();
         known.add(values.values().flat_map(SecretValue::texts));
         Self {
+            of_bundle: values.values().cloned().collect(),
             values: RwLock::new(values),
             node,
             readers: admitted.secret_readers.clone(),
@@ -54,8 +57,17 @@ impl RunSecrets {
         self.values.write().unwrap_or_else(PoisonError::into_inner).extend(values);
     }
 
-    /// Gives the slot `to` the value of the slot `from`.
-    pub(super) fn copy(&self, from: &SecretSlot, to: SecretSlot) {
+    /// Gives the slot `to` the value of the slot `from`. The resource of `to` then has the limits of both resources.
+    pub(super) fn copy(
+        &self,
+        (owner, from): (&ResourceId, &SecretSlot),
+        (borrower, to): (&ResourceId, SecretSlot),
+    ) {
+        let limits = self.limits.read().unwrap_or_else(PoisonError::into_inner).get(owner).cloned();
+        for (value, limit) in limits.into_iter().flatten() {
+            self.add_limit(borrower, value, limit);
+        }
+
         let value = self.slot(from).map(|value| (to, value));
         self.values.write().unwrap_or_else(PoisonError::into_inner).extend(value);
     }
@@ -141,7 +153,7 @@ impl RunSecrets {
             let value = self.slot(slot);
             let whole = of_secrets.iter().filter(|(secret, _)| Some(secret) == value.as_ref());
             let forms: Vec<_> = whole.flat_map(|(_, limit)| limit.forms.iter().cloned()).collect();
-            if !forms.is_empty() {
+            if !forms.is_empty() || value.is_some_and(|value| self.of_bundle.contains(&value)) {
                 limit.forms_by_slot.insert(slot.to_string(), forms);
             }
         }
