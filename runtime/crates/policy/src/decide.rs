@@ -827,7 +827,7 @@ fn is_path_granted(files: &FileGrant, access: Access, path: &[u8]) -> bool {
 }
 
 /// Returns true if one of `patterns` matches `path`, or everything below it if it ends in `/**`.
-pub(super) fn covers(patterns: &[PathPattern], path: &[u8]) -> bool {
+pub fn covers(patterns: &[PathPattern], path: &[u8]) -> bool {
     patterns.iter().any(|pattern| match tree_root(path) {
         Some(directory) => pattern.covers_beneath(directory),
         None => pattern.matches(path),

@@ -37,8 +37,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub use decide::{
-    BuiltinVersion, Decision, ModuleIdentity, Refusal, RequiredAccess, UnusedRule, is_denied,
-    refuse_outside_grant,
+    BuiltinVersion, Decision, ModuleIdentity, Refusal, RequiredAccess, UnusedRule, covers,
+    is_denied, refuse_outside_grant,
 };
 #[cfg(unix)]
 pub use error::PolicyError;

@@ -12,6 +12,7 @@ mod orders;
 mod providers;
 mod recompute;
 mod record;
+mod recorded_states;
 pub mod required_access;
 pub(super) mod secrets;
 mod signed;

@@ -56,26 +56,35 @@ pub fn of_resource(resource: &Resource) -> impl Iterator<Item = RequiredAccess> 
         CatalogState::Compiled { semantics, .. } => Some(semantics),
         CatalogState::Deferred { .. } | CatalogState::Skipped => None,
     };
+    of_answer(&resource.effects, &resource.claims, semantics)
+}
+
+/// Returns the access that follows from what a module has answered about one state.
+pub(super) fn of_answer<'a>(
+    effects: &'a [Effect],
+    claims: &'a [Claim],
+    semantics: Option<&'a Semantics>,
+) -> impl Iterator<Item = RequiredAccess> + use<'a> {
     let is_program = |access: &RequiredAccess| {
         matches!(
             access,
             RequiredAccess::Object { domain: Domain::Process, verb: "run" | "query", .. }
         )
     };
-    let objects = from_effects_and_claims(&resource.effects, &resource.claims)
-        .filter(move |access| !is_program(access));
+    let objects =
+        from_effects_and_claims(effects, claims).filter(move |access| !is_program(access));
     objects
-        .chain(own_group_access(resource))
-        .chain(semantics.into_iter().flat_map(|semantics| of_state(resource, semantics)))
+        .chain(own_group_access(effects))
+        .chain(semantics.into_iter().flat_map(|semantics| of_state(effects, semantics)))
 }
 
 /// Returns the access that the desired state of a resource adds. Effects name every program that
 /// any state may run.
 pub fn of_state<'r>(
-    resource: &'r Resource,
+    effects: &'r [Effect],
     semantics: &'r Semantics,
 ) -> impl Iterator<Item = RequiredAccess> + use<'r> {
-    of_domain(resource, Domain::Process)
+    of_domain(effects, Domain::Process)
         .filter(|access| may_run(semantics, access))
         .chain(RequiredAccess::of_semantics(semantics))
 }
@@ -95,8 +104,8 @@ fn may_run(semantics: &Semantics, access: &RequiredAccess) -> bool {
 }
 
 /// A new user joins the group of its name, if that exists and no other is declared.
-fn own_group_access(resource: &Resource) -> impl Iterator<Item = RequiredAccess> {
-    of_domain(resource, Domain::User).filter_map(|access| match access {
+fn own_group_access(effects: &[Effect]) -> impl Iterator<Item = RequiredAccess> {
+    of_domain(effects, Domain::User).filter_map(|access| match access {
         RequiredAccess::Object { domain: Domain::User, verb: "create", name } => {
             Some(RequiredAccess::OwnGroup(name))
         }
@@ -104,12 +113,12 @@ fn own_group_access(resource: &Resource) -> impl Iterator<Item = RequiredAccess>
     })
 }
 
-fn of_domain(resource: &Resource, domain: Domain) -> impl Iterator<Item = RequiredAccess> {
-    let effects = resource.effects.iter().filter(move |effect| effect.domain == domain.as_str());
+fn of_domain(effects: &[Effect], domain: Domain) -> impl Iterator<Item = RequiredAccess> {
+    let effects = effects.iter().filter(move |effect| effect.domain == domain.as_str());
     effects.flat_map(RequiredAccess::of_effect)
 }
 
-fn from_effects_and_claims<'c>(
+pub(super) fn from_effects_and_claims<'c>(
     effects: &'c [Effect],
     claims: &'c [Claim],
 ) -> impl Iterator<Item = RequiredAccess> + use<'c> {

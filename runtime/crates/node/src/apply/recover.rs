@@ -172,8 +172,7 @@ async fn run_module_recovery(
     let desired_state = DesiredState::read(recorded, admitted.module.description().has_providers)
         .map_err(without_hint)?;
     let desired = &desired_state.desired;
-    let validated = on_large_stack(|| admitted.module.validate(desired))
-        .map_err(|error| without_hint(error.to_string()))?;
+    let validated = on_large_stack(|| admitted.validate(desired)).map_err(without_hint)?;
 
     let limits = permissions::limits_for(admitted, &validated.semantics, None);
     let mut permissions = permissions::for_effects(
@@ -261,10 +260,9 @@ fn usable_provider(
         has_leftover: false,
     })?;
 
-    let validated_options = on_large_stack(|| {
-        admitted.provider.validate(&recorded.options, &validated.footprint, Some(desired))
-    });
-    let validated_options = validated_options.map_err(|error| without_hint(error.to_string()))?;
+    let validated_options =
+        on_large_stack(|| admitted.validate(&recorded.options, &validated.footprint, desired));
+    let validated_options = validated_options.map_err(without_hint)?;
 
     let effects: Vec<_> = validated
         .footprint

@@ -70,9 +70,10 @@ impl<'c> PolicyNeeds<'c> {
     /// Adds the needs of a resource whose desired state is known on this node.
     pub fn add_resolved(&mut self, resolved: &ResolvedResource) {
         if let Some(needs) = self.modules.get_mut(&resolved.id().type_name) {
-            needs
-                .required
-                .extend(required_access::of_state(resolved.resource(), resolved.semantics()));
+            needs.required.extend(required_access::of_state(
+                &resolved.resource().effects,
+                resolved.semantics(),
+            ));
             // A type that requests any user for its programs needs only those that it names.
             let properties =
                 Properties::of_desired(&resolved.desired.json(), resolved.module().description());

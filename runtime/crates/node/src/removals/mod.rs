@@ -181,7 +181,7 @@ impl Planner<'_> {
 
         let parts = dropped_parts(admitted, &context.node, &mut recorded, &mut own, |id| {
             let modules = self.modules(id).ok()?;
-            (!unresolved.contains_key(id)).then(|| modules.module.module.clone())
+            (!unresolved.contains_key(id)).then(|| modules.module.clone())
         });
 
         match_claims_to_records(admitted, &context.node, &recorded, &mut own, |id| {

@@ -45,7 +45,7 @@ pub(crate) fn match_claims_to_records<'m>(
 
     for (id, record) in recorded {
         let Some(held) = own.get_mut(id) else { continue };
-        let Some(AdmittedModule { module, grant, .. }) = module(id) else { continue };
+        let Some(of_type @ AdmittedModule { module, grant, .. }) = module(id) else { continue };
         let can_replace = module.description().selectors.can_replace();
         if !can_replace && (unedited.contains(id) || !grant.builtin) {
             continue;
@@ -57,7 +57,7 @@ pub(crate) fn match_claims_to_records<'m>(
             continue;
         }
 
-        let Ok(validated) = on_large_stack(|| module.validate(&inputs)) else { continue };
+        let Ok(validated) = on_large_stack(|| of_type.validate(&inputs)) else { continue };
         let mut declared = validated.footprint.claims;
         drop_exclusions(&mut declared);
         let claims = with_real_paths(node, &declared);
@@ -328,7 +328,7 @@ pub(crate) fn dropped_parts(
     node: &Node,
     recorded: &mut BTreeMap<ResourceId, ResourceRecord>,
     own: &mut ClaimsOf,
-    module: impl Fn(&ResourceId) -> Option<Module>,
+    module: impl Fn(&ResourceId) -> Option<AdmittedModule>,
 ) -> Vec<DroppedPart> {
     let resources = &admitted.catalog.resources;
     // For each claim, the types of the resources that have it.
@@ -371,8 +371,8 @@ pub(crate) fn dropped_parts(
 
         let mut parts = listed_parts(&module, &record.inputs);
         let declared = resources.iter().find(|resource| resource.id == *id);
-        if let Some(renamed) =
-            declared.and_then(|resource| under_new_path(node, &module, resource, record, &parts))
+        if let Some(renamed) = declared
+            .and_then(|resource| under_new_path(node, &module.module, resource, record, &parts))
         {
             parts = listed_parts(&module, &renamed);
         }

@@ -264,12 +264,8 @@ impl PathClaims for CatalogClaims {
 }
 
 /// Returns true if `claim` is on a path or a tree that `grant` may write completely.
-pub(super) fn is_writable(grant: &host_access::Grant, claim: &Claim) -> bool {
-    let covers = |pattern: &host_access::PathPattern| match claim.key.0.strip_suffix(b"/**") {
-        Some(directory) => pattern.covers_beneath(directory),
-        None => pattern.matches(&claim.key.0),
-    };
-    claim.domain == host_access::PATH && grant.files.write.iter().any(covers)
+fn is_writable(grant: &host_access::Grant, claim: &Claim) -> bool {
+    claim.domain == host_access::PATH && runtime_policy::covers(&grant.files.write, &claim.key.0)
 }
 
 #[cfg(test)]

@@ -87,7 +87,7 @@ fn in_absent_state(
             let known = modules.providers.and_then(|providers| providers.get(&recorded.provider));
             let admitted = known
                 .ok_or_else(|| format!("the provider `{}` is not available", recorded.provider))?;
-            with_provider(id, admitted, &validated.footprint, &desired).map_err(failed)
+            with_provider(id, admitted, &validated.footprint, &desired)
         });
         Ok::<_, String>((desired, validated, provider.transpose()?, recorded))
     })?;
@@ -140,9 +140,9 @@ pub fn drop_exclusions(claims: &mut Vec<Claim>) {
 
 /// Splits a state whose objects a list or an object names. Returns a state with its claims for each
 /// item or value.
-pub fn listed_parts(module: &Module, desired: &CanonicalJson) -> Vec<ListedPart> {
+pub fn listed_parts(admitted: &AdmittedModule, desired: &CanonicalJson) -> Vec<ListedPart> {
     let desired = desired.json();
-    let Some(name) = attribute_with_parts(module, &desired) else { return Vec::new() };
+    let Some(name) = attribute_with_parts(&admitted.module, &desired) else { return Vec::new() };
     let parts = match &desired[name] {
         Json::Array(items) => items.iter().map(|item| Json::Array(vec![item.clone()])).collect(),
         values => single_values(values),
@@ -151,7 +151,7 @@ pub fn listed_parts(module: &Module, desired: &CanonicalJson) -> Vec<ListedPart>
     let single = |part: Json| {
         let mut state = desired.clone();
         state[name] = part;
-        let ValidatedState { mut footprint, semantics, .. } = module.validate(&state).ok()?;
+        let ValidatedState { mut footprint, semantics, .. } = admitted.validate(&state).ok()?;
         drop_exclusions(&mut footprint.claims);
         Some(ListedPart {
             inputs: canonical_json(&state).ok()?,
@@ -205,17 +205,14 @@ fn additional_read_effects(mut effects: Vec<Effect>, known: &[Effect]) -> Vec<Ef
 /// Returns `provider` without options, as the only one that can serve a resource.
 fn with_provider(
     id: &ResourceId,
-    AdmittedProvider { provider, grant, .. }: &AdmittedProvider,
+    admitted: &AdmittedProvider,
     base: &Footprint,
     desired: &Json,
-) -> Result<ProviderCandidates, DefinitionError> {
-    let options = provider.compile_options(id, Rc::new(NoOptions(provider.clone())))?.desired;
-    let ValidatedState { mut footprint, semantics, .. } =
-        provider.validate(&options, base, Some(desired))?;
-    // Admission has not seen these claims, and other resources leave a claimed path alone.
-    footprint.claims.retain(|claim| {
-        grant.builtin || claim.is_in_own_domain() || super::claims::is_writable(grant, claim)
-    });
+) -> Result<ProviderCandidates, String> {
+    let provider = &admitted.provider;
+    let compiled = provider.compile_options(id, Rc::new(NoOptions(provider.clone())));
+    let options = compiled.map_err(|error| error.to_string())?.desired;
+    let ValidatedState { footprint, semantics, .. } = admitted.validate(&options, base, desired)?;
 
     let name = provider.name().clone();
     let candidates =
@@ -286,7 +283,7 @@ impl ResolvedResource {
         }
 
         let desired = with_credentials(own, &serde_json::from_str(&text).ok()?, description);
-        let semantics = self.module().validate(&desired).ok()?.semantics;
+        let semantics = self.admitted().validate(&desired).ok()?.semantics;
         let state = CatalogState::Compiled { desired: canonical_json(&desired).ok()?, semantics };
         let mut configured = self.with_resource(Resource { state, ..self.resource().clone() });
         configured.secret_limit = secrets.limit(self.id(), &configured.secrets).map(Box::new);

@@ -99,7 +99,8 @@ fn compile_deferred(
     check_state(&node.sources, resource, &compiled).map_err(ResolveError::refused)?;
 
     let admitted = node.sources.module(&resource.id);
-    let required = required_access::of_state(resource, &compiled.validated.semantics).collect();
+    let required =
+        required_access::of_state(&resource.effects, &compiled.validated.semantics).collect();
     if let Some(refusal) = runtime_policy::refuse_outside_grant(
         &resource.id.type_name,
         admitted.module.digest(),

@@ -116,7 +116,7 @@ impl<'c> ChangedObject<'c> {
         let digest = declared.module.digest.parse().ok()?;
         let admitted = stored_modules::read(&id.type_name, digest, context, state_dir)?;
         let desired = CanonicalJson::from_canonical(declared.desired.as_str());
-        let validated = on_large_stack(|| admitted.module.validate(&desired.json())).ok()?;
+        let validated = on_large_stack(|| admitted.validate(&desired.json())).ok()?;
         Some(Self { context, id, declared, admitted, desired, validated })
     }
 

@@ -35,7 +35,7 @@ impl ResourceTurn<'_> {
             return;
         }
         for ListedPart { inputs, claims, .. } in
-            listed_parts(self.resolved.module(), &self.resolved.desired)
+            listed_parts(self.resolved.admitted(), &self.resolved.desired)
         {
             let Ok(mut attempt) = self.attempt().await else { return };
             if let Ok(CheckResult::NeedsApply(needed)) =
