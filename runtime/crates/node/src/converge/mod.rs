@@ -205,7 +205,7 @@ impl Work for Convergence<'_> {
         if !report
             .resources
             .iter()
-            .any(|resource| resource.outcome == runtime_model::report::Outcome::Failed)
+            .any(|resource| resource.outcome.class() == runtime_model::report::OutcomeClass::Failed)
         {
             stored_modules::prune(store.view(), &request.state_dir)?;
         }
