@@ -51,6 +51,8 @@ pub struct WalkState {
     /// Files whose content a resource of this run has changed, or would change.
     pub written_files: Mutex<BTreeSet<runtime_model::key::Key>>,
     pub modules: BTreeMap<runtime_model::ids::TypeName, runtime_engine::Module>,
+    /// Types whose module, or one of whose providers, is not built in.
+    pub foreign_types: BTreeSet<runtime_model::ids::TypeName>,
     /// Units that a resource starts or stops itself.
     pub controlled_units: BTreeSet<String>,
     /// Resources by type, to find conflicts within a type.

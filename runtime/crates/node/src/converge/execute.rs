@@ -151,6 +151,13 @@ impl Convergence<'_> {
                 .iter()
                 .map(|(name, admitted)| (name.clone(), admitted.module.clone()))
                 .collect(),
+            foreign_types: self
+                .admitted
+                .modules
+                .keys()
+                .filter(|name| self.admitted.is_foreign(name))
+                .cloned()
+                .collect(),
             groups: resolved.groups.clone(),
             outputs: resolved.outputs.clone(),
             preview: PlannedFiles::default(),

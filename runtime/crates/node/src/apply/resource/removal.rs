@@ -146,7 +146,7 @@ impl ResourceTurn<'_> {
         self.resolved.claims().next()?;
         // If a resource has only some of the claims, such as one of two keys, the rest must still go.
         // A foreign module could name any file through a link.
-        let is_builtin = |other: &&Resource| self.run.modules[&other.id.type_name].is_builtin();
+        let is_builtin = |other: &&Resource| !self.run.foreign_types.contains(&other.id.type_name);
         let mut others = self.resolved.other_resources().filter(is_builtin);
         let heir = others.find(|other| {
             self.resolved.claims().all(|old| other.all_claims().any(|new| is_same(old, new)))
@@ -337,7 +337,8 @@ impl ResourceTurn<'_> {
     pub(super) fn declared_by_others(&self) -> impl Iterator<Item = &Claim> {
         let is_trusted = |other: &&Resource| {
             let type_name = &other.id.type_name;
-            *type_name == self.resolved.id().type_name || self.run.modules[type_name].is_builtin()
+            *type_name == self.resolved.id().type_name
+                || !self.run.foreign_types.contains(type_name)
         };
         self.resolved.other_resources().filter(is_trusted).flat_map(Resource::all_claims)
     }
