@@ -251,6 +251,7 @@ fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<Vec<Pat
     let mut copy = None;
     let mut without_overlay = Vec::new();
     for (number, (path, layer, kind, tree)) in trees.into_iter().enumerate() {
+        let is_written = layer == Layer::Direct(HARMLESS);
         let (tree, flags) = match (layer, kind) {
             (Layer::Direct(flags), _) => (tree, flags),
             (_, FileType::Socket | FileType::Fifo) => continue,
@@ -273,7 +274,11 @@ fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<Vec<Pat
             }
             // The mount above it is left out.
             Some(Err(errno)) if is_absent(errno) => continue,
-            Some(target) => attach(&tree, target?)?,
+            Some(target) => match attach(&tree, target?) {
+                // Somebody has removed the mount point meanwhile, as an engine does for each container.
+                Err(error) if error.kind() == ErrorKind::NotFound && !is_written => continue,
+                attached => attached?,
+            },
         }
         add_flags(&tree, flags)?;
     }
