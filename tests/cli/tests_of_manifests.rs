@@ -191,6 +191,76 @@ fn declared_type_converges_on_fake_host() {
 }
 
 #[test]
+fn declared_type_rejects_mark_of_secret_in_answer() {
+    let node = node();
+    node.write(
+        "account.type.hcl",
+        r#"
+type "account" {
+  edition = 1
+  summary = "An account."
+
+  attribute "name" { identity = true }  # Its name.
+  attribute "colour" {}                 # Its colour.
+  attribute "password" { as = "plain" } # Its password.
+
+  http { origin = "http://127.0.0.1:8080" }
+
+  get {
+    path  = "/${self.name}"
+    found = { colour = "old", note = body }
+  }
+  create {
+    method = "POST"
+    path   = "/${self.name}"
+  }
+  update {
+    method = "PUT"
+    path   = "/${self.name}"
+    body   = { note = base64decode(found.note), password = self.password }
+  }
+  delete {
+    method = "DELETE"
+    path   = "/${self.name}"
+  }
+}
+"#,
+    );
+    node.write(
+        "site.hcl",
+        r#"
+module "account" { source = "./account.type.hcl" }
+
+resource "account" "ann" {
+  name     = "ann"
+  colour   = "new"
+  password = sensitive("hunter2")
+}
+"#,
+    );
+    // The first answer is `hello`, and the second the name `password` between two marks.
+    node.write(
+        "site.test.hcl",
+        r#"
+run "answers" {
+  expect "account.ann" {
+    fake_host {
+      before = [{ output = "aGVsbG8=" }]
+      after  = [{ output = "aGVsbG8=" }]
+      error  = "`colour` still differs"
+    }
+    fake_host {
+      before = [{ output = "7oCAcGFzc3dvcmTugIA=" }]
+      error  = "the reserved character"
+    }
+  }
+}
+"#,
+    );
+    let _ = node.run(&["test", "site.hcl"]).success();
+}
+
+#[test]
 fn missing_tests_are_an_error() {
     let node = node();
     node.write("site.hcl", SITE);
