@@ -54,6 +54,12 @@ fn undo_keeps_edited_api_objects() {
 
 #[test]
 #[ignore = "needs root"]
+fn token_and_password_keep_their_own_forms() {
+    run_script(include_str!("servers/secrets.sh"));
+}
+
+#[test]
+#[ignore = "needs root"]
 fn file_comes_from_s3() {
     run_script(include_str!("servers/s3.sh"));
 }
