@@ -301,11 +301,12 @@ impl ResourceTurn<'_> {
         self.found_id.is_some() && self.found_id.as_deref() == self.recorded_id()
     }
 
-    /// Returns true if another object has taken the place of one that a run has created.
+    /// Returns true if another object has taken the place of the recorded one.
     pub(super) fn is_displaced(&self) -> bool {
-        self.is_adopted
-            && !self.resolved.resource().adopts
-            && self.recorded().is_some_and(|recorded| recorded.removal.is_created)
+        // Whoever has made the object of a built-in type, such as a certificate, may also renew it.
+        let may_be_renewed = self.resolved.admitted().grant.builtin
+            && !self.recorded().is_some_and(|recorded| recorded.removal.is_created);
+        self.is_adopted && !self.resolved.resource().adopts && !may_be_renewed
     }
 
     /// Says early that an object in its desired state will not be replaced, such as a certificate
