@@ -129,6 +129,10 @@ impl ResourceTurn<'_> {
         let applied = attempt.apply(context).await;
         let outcome = self.answer_of(ReportedPhase::Apply, applied, attempt)?;
 
+        // An object with another id is somebody else's, so no undo may take it for the changed one.
+        self.check_id(outcome.outputs.as_ref())
+            .map_err(|error| self.failed_call(ReportedPhase::Apply, error.into(), attempt))?;
+
         // An undo must know the id of the object, also if the verification fails.
         let id = outcome.outputs.as_ref().and_then(|outputs| self.stable_id_in(outputs));
         self.record_left_object(attempt, id, None);
@@ -141,8 +145,6 @@ impl ResourceTurn<'_> {
             }
         };
 
-        self.check_id(outcome.outputs.as_ref())
-            .map_err(|error| self.failed_call(ReportedPhase::Apply, error.into(), attempt))?;
         self.record_left_object(attempt, id, observed.as_ref());
         Ok(Converged { outcome, observed })
     }
