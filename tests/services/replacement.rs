@@ -358,7 +358,7 @@ fn killed_creation_owns_no_object() {
         site.node.machine.write("/srv/one/login", "#!/bin/sh\n");
     };
     killed(r#"size = 9; parent = "p""#, &FOREIGN.replace("theirs", "ours"));
-    assert_contains(&site.apply(r#"size = 9; parent = "p""#).success(), "a killed run may have");
+    assert_contains(&site.apply(r#"size = 9; parent = "p""#).success(), "killed run may have");
     assert_contains(&site.apply(r#"size = 9; parent = "q""#).exits_with(1), "adopt = true");
     let adopted = site.apply(r#"size = 9; parent = "q"; meta { adopt = true }"#).success();
     assert_contains(&adopted, "replaced");

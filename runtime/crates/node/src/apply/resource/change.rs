@@ -201,7 +201,10 @@ impl ResourceTurn<'_> {
         if matches!(self.report.action, Action::Create | Action::Replace) && self.has_object_rules()
         {
             self.started = Instant::now();
-            self.record_if_intended(self.resolved.desired_with_provider.clone(), true).await?;
+            // A server also refuses a creation because somebody else was faster.
+            let is_created = self.resolved.admitted().grant.builtin;
+            self.record_if_intended(self.resolved.desired_with_provider.clone(), is_created)
+                .await?;
         }
         Ok(ending.into())
     }

@@ -205,7 +205,7 @@ impl ResourceTurn<'_> {
                 self.warn(if is_created {
                     "the object counts as created, since it is as the failed creation intended it"
                 } else {
-                    "a killed run may have created the object, or somebody else; \
+                    "a failed or killed run may have created the object, or somebody else; \
                      no run deletes or replaces it without `meta { adopt = true }`"
                 });
                 if self.run.mode == RunMode::Apply {
