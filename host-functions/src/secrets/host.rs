@@ -14,7 +14,7 @@ impl secrets::Host for HostContext {
         self.authorize(&requests::matches(&slot))?;
         count_use(&mut self.secret_usage.comparisons, MAX_COMPARISONS, "comparisons of a secret")?;
         // Only a deletion has a slot without a value, and its `check` must still find the object.
-        let Ok(password) = self.secret_value(&slot) else { return Ok(false) };
+        let Some(password) = self.assets().secret(&slot) else { return Ok(false) };
         let is_allowed =
             |scheme: &HashScheme| self.permissions().allows_form(&slot, &SecretForm::Hash(*scheme));
         let scheme = hashes::scheme_of(&stored).filter(is_allowed);

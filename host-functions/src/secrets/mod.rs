@@ -62,6 +62,7 @@ impl HostContext {
     /// Returns the value in a slot that the call is authorised for.
     pub(crate) fn secret_value(&self, slot: &str) -> Result<Zeroizing<Vec<u8>>, HostCallError> {
         self.assets().secret(slot).ok_or_else(|| {
+            self.has_missed_secret.set(true);
             let slot = escape(&truncate(slot, 200));
             HostCallError::Other(format!(
                 "neither the node nor a declared resource has the secret `{slot}`"

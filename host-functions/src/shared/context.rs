@@ -1,6 +1,7 @@
 //! State that the host keeps for an *attempt*, which is one instance of a module that works on one
 //! resource: permissions, phase, handles, and what its calls did.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -90,6 +91,8 @@ pub struct HostContext {
     pub adds_secret: bool,
     /// True if the secrets of the resource may differ from those with which it last converged.
     pub has_new_secrets: bool,
+    /// True once a call has failed because the run lacks the value of a slot.
+    pub has_missed_secret: Cell<bool>,
     pub(crate) secret_usage: SecretUsage,
     /// During a refresh, the addresses of the resources whose changes cause it.
     pub(crate) refresh_causes: Option<Vec<String>>,
@@ -155,6 +158,7 @@ impl HostContext {
             node_source: None,
             adds_secret: false,
             has_new_secrets: true,
+            has_missed_secret: Cell::new(false),
             secret_usage: SecretUsage::default(),
             refresh_causes: None,
             has_undo_command: false,

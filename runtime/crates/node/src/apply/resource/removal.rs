@@ -17,7 +17,7 @@ use runtime_state::journal::Removal;
 
 use super::ResourceTurn;
 use super::decide::{self, Conclusion, Deletion};
-use super::identity::other_object_reason;
+use super::identity::{RecordedObject, other_object_reason};
 use crate::ending::Ending;
 use crate::removals::decide::{Departure, Fate, Heir, REMOVE_BY_HAND, decide};
 use crate::removals::{commands, is_nested, may_share_objects, stuck_ending};
@@ -459,14 +459,14 @@ impl ResourceTurn<'_> {
         let has_only_credentials = !self.resolved.secrets.is_empty()
             && self.resolved.secrets.iter().all(is_configuration_slot);
         let is_comparable = recorded.secrets.is_none() || has_only_credentials;
+        let is_builtin = self.resolved.admitted().grant.builtin;
         let mut last = self.recorded_desired_state(recorded);
         let has_id = self.selectors().stable_id.is_some();
-        if is_comparable {
+        if is_comparable || !is_builtin {
+            // The secret of a foreign type may be the login to the server, so the state keeps it.
             last = self.with_current_credentials(last);
         } else if has_id {
             last = self.resolved.desired.clone();
-        } else if !self.resolved.module().is_builtin() {
-            // The secret may be the login to the server, so the state keeps it.
         } else if self
             .resolved
             .claims()
@@ -481,19 +481,34 @@ impl ResourceTurn<'_> {
             last = canonical_json(&state).ok()?;
         }
 
-        let mut attempt = self.attempt().await.ok()?;
-        let object = self.recorded_object(&mut attempt).await;
+        let not_compared = |why: &dyn std::fmt::Display| {
+            Some(format!("it cannot be compared with the last run: {why}"))
+        };
+        let mut attempt = match self.attempt().await {
+            Ok(attempt) => attempt,
+            Err(error) => return not_compared(&error),
+        };
+        let object = match self.recorded_object(&mut attempt).await {
+            Ok(object) => object,
+            Err(verdict) => return Some(verdict.failure.message),
+        };
         let mut context = self.check_context();
         context.precedes_removal = true;
         let found = attempt.check(&last, &context).await;
+        if self.finds_other_object(&object, &found) {
+            return Some(other_object_reason(self.selectors()));
+        }
 
-        match (object.map(|object| self.finds_other_object(&object, &found)), found) {
-            (Err(verdict), _) => Some(verdict.failure.message),
-            (Ok(true), _) => Some(other_object_reason(self.selectors())),
+        let needs_lost_secret = if is_builtin {
+            has_only_credentials || !is_comparable
+        } else {
+            attempt.host().has_missed_secret.get()
+        };
+        match found {
             // The deletion fails too, if it needs the missing secret.
-            (_, Err(_)) if has_only_credentials || !is_comparable => None,
-            _ if !is_comparable && has_id => None,
-            (_, Ok(CheckResult::NeedsApply(needed))) if needed.action != Action::Create => {
+            Err(_) if needs_lost_secret => None,
+            _ if is_builtin && !is_comparable && has_id => None,
+            Ok(CheckResult::NeedsApply(needed)) if needed.action != Action::Create => {
                 // A deletion is meant to end a password, so it does not matter who has set it.
                 let last = self.recorded_desired_state(recorded).json();
                 let changes = needed.changes.iter();
@@ -503,7 +518,11 @@ impl ResourceTurn<'_> {
                     format!("somebody has changed it since the last run ({})", names.join(", "))
                 })
             }
-            (_, Err(error)) => Some(format!("it cannot be compared with the last run: {error}")),
+            Err(error) => not_compared(&error),
+            Ok(CheckResult::InSync(_)) => None,
+            Ok(_) if !is_builtin && matches!(object, RecordedObject::Same(_)) => {
+                not_compared(&"it exists, but the check has not found it")
+            }
             _ => None,
         }
     }
