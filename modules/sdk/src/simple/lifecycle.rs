@@ -195,7 +195,7 @@ impl ErasedType {
         self.values_in(found, field_role).map_err(|_| invalid_value())
     }
 
-    fn has_output_fields(&self) -> bool {
+    pub(super) fn has_output_fields(&self) -> bool {
         self.fields_in(FieldRole::Output).next().is_some()
     }
 
@@ -289,13 +289,10 @@ impl ErasedType {
         if is_absent(desired)
             && let Some(found) = found
         {
-            // A deletion needs only the name of the object, but its undo needs all attributes.
-            let earlier = work.derives_undo.then(|| declared.get());
+            let steps = work.derives_undo.then(|| self.undo_of_deletion(desired, found));
             self.with_outputs(desired, found)?.delete().map_err(Error::during_change)?;
-            if let Some(earlier) = earlier {
-                self.offer_undo(
-                    earlier.and_then(|it| self.undo_steps(desired, it.as_deref(), None)),
-                );
+            if let Some(steps) = steps {
+                self.offer_undo(steps);
             }
             return Ok(Outcome::changed());
         }

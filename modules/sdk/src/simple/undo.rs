@@ -83,12 +83,25 @@ impl ErasedType {
     /// Records the undo before the change, with the object as the change will leave it.
     fn try_undo(&self, desired: &Values, found: &dyn Object) -> Result<Vec<Step>> {
         if is_absent(desired) {
-            return self.undo_steps(desired, self.declaration(desired)?.get()?.as_deref(), None);
+            return self.undo_of_deletion(desired, found);
         }
 
         let mut changed = self.found_values(found, FieldRole::Attribute)?;
         changed.extend(desired.clone());
         self.undo_steps(desired, Some(found), Some(&*self.with_outputs(&changed, found)?))
+    }
+
+    /// Returns the steps that create the `found` object again.
+    pub(super) fn undo_of_deletion(
+        &self,
+        desired: &Values,
+        found: &dyn Object,
+    ) -> Result<Vec<Step>> {
+        if self.has_output_fields() {
+            return self.undo_steps(desired, Some(found), None);
+        }
+        // The check has only asked whether the object exists, but its undo needs all attributes.
+        self.undo_steps(desired, self.declaration(desired)?.get()?.as_deref(), None)
     }
 
     /// Returns the steps that lead from the `present` object to the `earlier` one.
