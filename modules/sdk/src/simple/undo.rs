@@ -9,7 +9,7 @@ use super::{Error, Need, Result};
 use crate::attribute::FieldRole;
 use crate::parameters::Values;
 use crate::undo::Step;
-use crate::{Change, log};
+use crate::{Change, json, log};
 
 thread_local! {
     /// The steps so far, while an undo is recorded.
@@ -71,6 +71,8 @@ impl ErasedType {
                 }
             } else if change.is_some_and(|change| change.before.is_none()) {
                 return Some(format!("`{name}` has no value now, and cannot lose one again"));
+            } else if change.is_some_and(|change| self.is_one_way(change)) {
+                return Some(format!("only a replacement can bring the earlier `{name}` back"));
             }
         }
 
@@ -78,6 +80,14 @@ impl ErasedType {
             return None;
         }
         self.try_undo(desired, found).err().map(|error| error.message().to_owned())
+    }
+
+    /// Returns true if the rules of the type do not allow the reverse of `change` in place.
+    fn is_one_way(&self, change: &Change) -> bool {
+        let [before, after] = [&change.before, &change.after].map(|text| {
+            text.as_deref().and_then(|text| json::parse(text).ok()).unwrap_or_default()
+        });
+        (self.table.rules)().must_replace(&change.attribute, &after, &before).unwrap_or(false)
     }
 
     /// Records the undo before the change, with the object as the change will leave it.
