@@ -1,9 +1,13 @@
 //! Host functions of `http`. No trace repeats them.
 
+use std::collections::BTreeMap;
+
 use host_access::objects::http::overrides_method;
 use host_access::{HttpTarget, NodePath, SecretForm};
 use host_base::error::HostCallError;
+use serde::de::IgnoredAny;
 use ureq::http::HeaderName;
+use ureq::http::header::CONTENT_TYPE;
 
 use super::{HttpRequest, MAX_BODY_BYTES, requests};
 use crate::processes::MAX_TEXT_BYTES;
@@ -109,12 +113,27 @@ impl TryFrom<wit::Request> for HttpRequest {
             if matches!(request.target.method.as_str(), "GET" | "HEAD") {
                 return Err(HostCallError::invalid("`GET` and `HEAD` have no body"));
             }
-            if overrides_method(&body.plain_parts().collect::<String>()) {
+            if body_overrides_method(&request.headers, body) {
                 return Err(HostCallError::invalid("a body cannot set `_method`"));
             }
         }
         Ok(request)
     }
+}
+
+/// In JSON, only a member of the top object can be the field `_method`, and no text can.
+fn body_overrides_method(headers: &[(HeaderName, GuestText)], body: &GuestText) -> bool {
+    let mut types = headers.iter().filter(|(name, _)| name.as_str().starts_with("content"));
+    let is_json = types.next().is_some_and(|(name, value)| {
+        name == CONTENT_TYPE && value.plain().is_some_and(|value| value == "application/json")
+    });
+    if is_json && types.next().is_none() {
+        let text = body.plain_parts().collect::<Vec<_>>().join("null");
+        if let Ok(members) = serde_json::from_str::<BTreeMap<String, IgnoredAny>>(&text) {
+            return members.contains_key("_method");
+        }
+    }
+    overrides_method(&body.plain_parts().collect::<String>())
 }
 
 fn header_name(name: &str) -> Result<HeaderName, HostCallError> {
@@ -128,5 +147,32 @@ fn header_name(name: &str) -> Result<HeaderName, HostCallError> {
     match RESERVED_HEADERS.iter().find(|reserved| is_reserved(reserved)) {
         Some(reserved) => Err(HostCallError::invalid(format!("a module cannot set `{reserved}`"))),
         None => Ok(name),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn body_cannot_name_another_method() {
+        const JSON: &str = "application/json";
+        const FORM: &str = "application/x-www-form-urlencoded";
+        const PARTS: &str = "multipart/form-data; boundary=b";
+
+        for (content_type, body, overrides) in [
+            (JSON, r#"{"_method":"DELETE"}"#, true),
+            (JSON, r#"{"\u005fmethod":"DELETE"}"#, true),
+            (JSON, r#"{"text":"a; method=GET &_method=PUT","inner":{"_method":1}}"#, false),
+            (FORM, r#"{"text":"&_method=DELETE&"}"#, true),
+            (FORM, "a=1&[_method]=DELETE", true),
+            (FORM, "payment_method=card&method=post", false),
+            (PARTS, "Content-Disposition: form-data; name=_method\r\n\r\nDELETE", true),
+            (PARTS, "Content-Disposition: form-data; name=\"\\_met\\hod\"\r\n\r\nDELETE", true),
+        ] {
+            let headers = [(CONTENT_TYPE, GuestText::Plain(content_type.to_owned()))];
+            let text = GuestText::Plain(body.to_owned());
+            assert_eq!(body_overrides_method(&headers, &text), overrides, "{body}");
+        }
     }
 }

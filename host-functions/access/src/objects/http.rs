@@ -68,15 +68,16 @@ impl fmt::Display for HttpTarget {
     }
 }
 
-/// Returns true if a query or a body has the field `_method`, from which some frameworks take the
-/// method. PHP reads several characters as `_`.
+/// Returns true if a query or a form has the field `_method`, from which some frameworks take the
+/// method. PHP reads several characters as `_`, and Rack drops brackets and backslashes.
 pub fn overrides_method(fields: &str) -> bool {
-    let fields = decoded(fields).to_ascii_lowercase();
+    let fields = decoded(fields).to_ascii_lowercase().replace('\\', "");
     let is_override = |field: &str| {
         field.trim_start().trim_start_matches(['_', '.', '+', '[']).starts_with("method=")
             && !field.starts_with("method=")
     };
-    fields.split(['&', ';']).any(is_override) || fields.contains("\"_method\"")
+    let mut words = fields.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+    fields.split(['&', ';']).any(is_override) || words.any(|word| word == "_method")
 }
 
 /// Joins an origin and a path.
@@ -317,6 +318,7 @@ mod tests {
             "/api/a#b",
             "/api/a?_method=DELETE",
             "/api/a?b=1&.method=DELETE",
+            "/api/a?[_method]=DELETE",
         ] {
             let parsed = HttpTarget::parse("GET", &format!("http://a{path}"));
             assert_eq!(parsed, Err(HttpTargetError::Path), "{path}");
