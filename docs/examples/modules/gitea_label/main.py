@@ -2,7 +2,7 @@
 
 from itertools import count
 
-from runtime_sdk import Attribute, Need, node
+from runtime_sdk import Attribute, Error, Need, node
 
 NAME = "gitea_label"
 SUMMARY = "A label of a repository in Gitea."
@@ -28,13 +28,15 @@ def labels(values):
 
 
 def get(declared):
+    found = []
     for page in count(1):
-        found = node.fetch("GET", f"{labels(declared)}?page={page}").json()
-        if not found:
-            return None
-        for label in found:
-            if label["name"] == declared["name"]:
-                return label
+        listed = node.fetch("GET", f"{labels(declared)}?page={page}").json()
+        if not listed:
+            break
+        found += [label for label in listed if label["name"] == declared["name"]]
+    if len(found) > 1:
+        raise Error("several labels have this name; delete all but one")
+    return found[0] if found else None
 
 
 def set(declared, found):

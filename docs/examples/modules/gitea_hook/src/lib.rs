@@ -44,24 +44,24 @@ impl Simple for Hook {
     }
 
     fn get(&self) -> Result<Option<Self>> {
+        let mut found = Vec::new();
         for page in 1.. {
             let hooks = self.request("GET", &format!("?page={page}")).read_json::<Vec<Value>>()?;
             let Some(hooks) = hooks.filter(|hooks| !hooks.is_empty()) else { break };
-            if let Some(hook) = hooks.iter().find(|hook| hook["config"]["url"] == *self.url) {
-                let kind = hook["type"].as_str().unwrap_or_default().to_owned();
-                let id = Some(hook["id"].to_string());
-                return Ok(Some(Self { kind, active: hook["active"] == true, id, ..self.clone() }));
-            }
+            found.extend(hooks.into_iter().filter(|hook| hook["config"]["url"] == *self.url));
         }
-        Ok(None)
+        require(found.len() < 2, "url", "belongs to several hooks; delete all but one")?;
+        let Some(hook) = found.pop() else { return Ok(None) };
+        let kind = hook["type"].as_str().unwrap_or_default().to_owned();
+        let id = Some(hook["id"].to_string());
+        Ok(Some(Self { kind, active: hook["active"] == true, id, ..self.clone() }))
     }
 
     fn set(&self, found: Option<&Self>) -> Result<()> {
         let config = json!({ "url": self.url, "content_type": "json" });
         let hook = json!({ "type": self.kind, "active": self.active, "config": config });
-        let id = found.and_then(|found| found.id.as_ref());
-        let (method, end) = id.map_or(("POST", String::new()), |id| ("PATCH", format!("/{id}")));
-        self.request(method, &end).json(&hook)?.change()
+        let end = found.and_then(|old| Some(format!("/{}", old.id.as_ref()?))).unwrap_or_default();
+        self.request(if found.is_some() { "PATCH" } else { "POST" }, &end).json(&hook)?.change()
     }
 
     fn delete(&self) -> Result<()> {
