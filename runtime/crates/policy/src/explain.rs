@@ -27,15 +27,9 @@ impl Policy {
         };
         let mut parts = vec![format!("{head} may do only what is listed.\n")];
 
-        let modules: BTreeSet<_> = self
-            .modules
-            .iter()
-            .map(|rule| (&rule.name, rule.digest, rule.signer.as_deref()))
-            .collect();
+        let modules = self.possible_modules().into_iter();
         parts.extend(
-            modules
-                .into_iter()
-                .map(|(name, digest, signer)| self.explain_module(name, digest, signer)),
+            modules.map(|(name, digest, signer)| self.explain_module(name, digest, signer)),
         );
 
         parts.extend(self.explain_signers());
@@ -49,6 +43,24 @@ impl Policy {
         );
         parts.extend(self.explain_denials());
         parts.join("\n")
+    }
+
+    /// Returns the name, digest and signer of each module that the rules tell apart. A signed module
+    /// gets the rules for its digest and those for its signer together.
+    pub(super) fn possible_modules(
+        &self,
+    ) -> BTreeSet<(&TypeName, Option<ComponentDigest>, Option<&str>)> {
+        let mut modules = BTreeSet::new();
+        for rule in &self.modules {
+            modules.insert((&rule.name, rule.digest, rule.signer.as_deref()));
+
+            if rule.digest.is_some() && self.is_foreign(rule) {
+                let same_name = self.modules.iter().filter(|other| other.name == rule.name);
+                let signers = same_name.filter_map(|other| other.signer.as_deref());
+                modules.extend(signers.map(|signer| (&rule.name, rule.digest, Some(signer))));
+            }
+        }
+        modules
     }
 
     /// Returns a module that the rules with this name, digest and signer apply to.
@@ -74,14 +86,13 @@ impl Policy {
         signer: Option<&str>,
     ) -> String {
         let identity = self.identity_in_rule(name, digest, signer);
-        let ModuleIdentity { digest, builtin, .. } = identity;
-
-        let head = if builtin.is_some() {
-            format!("`{name}` (built in)")
-        } else if let Some(signer) = signer {
-            format!("`{name}` (any version from `{}`)", escape(signer))
-        } else {
-            format!("`{name}` ({digest})")
+        let head = match (digest, signer.map(escape)) {
+            _ if identity.builtin.is_some() => format!("`{name}` (built in)"),
+            (Some(digest), Some(signer)) => {
+                format!("`{name}` ({digest}, if `{signer}` has signed it)")
+            }
+            (None, Some(signer)) => format!("`{name}` (any version from `{signer}`)"),
+            (_, None) => format!("`{name}` ({})", identity.digest),
         };
 
         let lists_paths = self
@@ -103,7 +114,8 @@ impl Policy {
         let grant = self.grant(&identity).ok().map(|(grant, _)| grant);
         sentences.extend(grant.as_ref().and_then(|grant| crate::old_rules::advice(name, grant)));
         let reach = grant.as_ref().map(|grant| Reach::in_policy(self, grant));
-        if identity.signer.is_some() && reach.as_ref().is_some_and(|reach| !reach.is_contained()) {
+        let has_any_version = identity.signer.is_some() && digest.is_none();
+        if has_any_version && reach.as_ref().is_some_and(|reach| !reach.is_contained()) {
             sentences.push("warning: each later version from this signer has the same reach; `digest` allows only one version".to_owned());
         }
 

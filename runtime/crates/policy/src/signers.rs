@@ -12,7 +12,7 @@ use runtime_model::ids::{OwnerName, TypeName};
 use runtime_signing::PublicKey;
 
 use super::rule::{aligned_block, quoted_list};
-use super::{Line, ModuleRule, Policy, Reach, Refusal};
+use super::{Line, Policy, Reach, Refusal};
 
 /// `signer "NAME" { … }`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -130,15 +130,15 @@ impl Policy {
 
     /// Returns true if the policy openly trusts each signer with the whole node.
     fn lets_manifests_be_root(&self) -> bool {
-        let is_root = |rule: &ModuleRule| {
-            let module = self.identity_in_rule(&rule.name, rule.digest, rule.signer.as_deref());
+        let is_root = |(name, digest, signer)| {
+            let module = self.identity_in_rule(name, digest, signer);
             self.grant(&module).is_ok_and(|(grant, _)| Reach::in_policy(self, &grant).is_root())
         };
         self.unrestricted_builtins
             .as_ref()
             .is_none_or(|names| names.iter().any(|name| !self.deny.modules.contains_key(name)))
             || self.health.as_ref().is_some_and(|commands| !commands.is_empty())
-            || self.modules.iter().any(is_root)
+            || self.possible_modules().into_iter().any(is_root)
     }
 
     pub fn may_sign_secrets(&self, key: &PublicKey) -> bool {
@@ -281,6 +281,26 @@ mod tests {
             + &signer_rule("ops", &key('2'), &SignerUse::Assign(&["site".into()]))
             + rules;
         parse(&text, Default::default()).map_err(|problems| problems[0].message.clone())
+    }
+
+    #[test]
+    fn explanation_joins_rules_of_digest_and_signer() {
+        let digest = runtime_model::digest::ComponentDigest::of(b"shop");
+        let rules = format!(
+            r#"
+            module "shop" {{
+              signer = "acme"
+              files {{ write = ["/srv/shop/**"] }}
+            }}
+            module "shop" {{
+              digest = "{digest}"
+              files {{ setuid = true }}
+            }}
+            "#
+        );
+
+        let text = policy(&rules).unwrap().explain();
+        assert!(text.contains("if `acme` has signed it)\n  reach: root"), "{text}");
     }
 
     #[test]
