@@ -364,31 +364,41 @@ impl Policy {
         rules.into_iter().flat_map(ObjectRule::mountable_paths).collect()
     }
 
-    /// Returns true if a rule lets a module write `path`, and no rule gives that module the flag `code`.
+    /// Returns true if a rule lets a module write `path`, and that module may lack the flag `code`.
     pub fn has_writer_without_code(&self, path: &[u8]) -> bool {
-        let has_code = |name: &TypeName| {
-            self.modules.iter().any(|rule| rule.name == *name && rule.files.code == Some(true))
-        };
         self.modules.iter().any(|rule| {
             rule.files.write.iter().flatten().any(|pattern| pattern.matches(path))
-                && !has_code(&rule.name)
+                && !self.always_has_code(rule)
         })
     }
 
     /// Returns the foreign modules besides `own` that may write files. A module with `code` is root anyway.
     fn foreign_writers(&self, own: &TypeName) -> Vec<ForeignWriter> {
-        let rules: Vec<&ModuleRule> =
-            self.modules.iter().filter(|rule| self.is_foreign(rule) && rule.name != *own).collect();
-        let writer = |rule: &&ModuleRule| {
-            let of_module =
-                || rules.iter().filter(|other| other.name == rule.name).map(|other| &other.files);
-            of_module().all(|files| files.code != Some(true)).then(|| ForeignWriter {
-                module: rule.name.to_string(),
-                write: rule.files.write.iter().flatten().cloned().collect(),
-                secrets: of_module().flat_map(|files| &files.secrets).cloned().collect(),
-            })
+        let rules = self.modules.iter().filter(|rule| self.is_foreign(rule) && rule.name != *own);
+        let writer = |rule: &ModuleRule| ForeignWriter {
+            module: rule.name.to_string(),
+            write: rule.files.write.iter().flatten().cloned().collect(),
+            secrets: self
+                .rules_beside(rule)
+                .flat_map(|rule| &rule.files.secrets)
+                .cloned()
+                .collect(),
         };
-        rules.iter().filter_map(writer).collect()
+        rules.filter(|rule| !self.always_has_code(rule)).map(writer).collect()
+    }
+
+    /// Returns the rules that apply to each module of `rule`. Another digest or signer is another module.
+    fn rules_beside<'p>(&'p self, rule: &'p ModuleRule) -> impl Iterator<Item = &'p ModuleRule> {
+        self.modules.iter().filter(|other| {
+            other.name == rule.name && other.digest == rule.digest && other.signer == rule.signer
+        })
+    }
+
+    /// Returns true if each module that `rule` applies to has the flag `code`.
+    fn always_has_code(&self, rule: &ModuleRule) -> bool {
+        let mut same_name = self.modules.iter().filter(|other| other.name == rule.name);
+        self.rules_beside(rule).any(|other| other.files.code == Some(true))
+            && same_name.all(|other| other.files.code != Some(false))
     }
 
     pub(super) fn rules(&self, module: &ModuleIdentity<'_>) -> Vec<&ModuleRule> {

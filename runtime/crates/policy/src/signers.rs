@@ -285,7 +285,7 @@ mod tests {
 
     #[test]
     fn explanation_joins_rules_of_digest_and_signer() {
-        let digest = runtime_model::digest::ComponentDigest::of(b"shop");
+        let digest = ComponentDigest::of(b"shop");
         let rules = format!(
             r#"
             module "shop" {{
@@ -301,6 +301,29 @@ mod tests {
 
         let text = policy(&rules).unwrap().explain();
         assert!(text.contains("if `acme` has signed it)\n  reach: root"), "{text}");
+    }
+
+    #[test]
+    fn code_of_other_version_excuses_no_writer() {
+        let digest = ComponentDigest::of(b"shop");
+        for (other, is_limited) in
+            [(r#"signer = "acme""#.to_owned(), false), (format!(r#"digest = "{digest}""#), true)]
+        {
+            let rules = format!(
+                r#"
+                module "shop" {{
+                  signer = "acme"
+                  files {{ write = ["/srv/shop/**"] }}
+                }}
+                module "shop" {{
+                  {other}
+                  files {{ code = true }}
+                }}
+                "#
+            );
+            let policy = policy(&rules).unwrap();
+            assert_eq!(policy.has_writer_without_code(b"/srv/shop/key"), is_limited, "{other}");
+        }
     }
 
     #[test]
