@@ -113,16 +113,20 @@ impl HostContext {
         view.hidden.extend(self.private_system_paths(command, &view));
         view.hidden.extend(self.secret_engine_directories().into_iter().map(OsString::from_vec));
         view.denied = self.denied_patterns().map(PathPattern::to_string).collect();
-        view.requires_open_watch = self.may_see_denied_file()
+        view.requires_open_watch = self.may_see_denied_file(&grant.files.read)
             || (view.known_secret_files.is_some() && self.has_movable_secret());
         view.memory_bytes.get_or_insert(FOREIGN_MEMORY_BYTES);
-        view.visible = Some(self.visible_patterns(command, &view));
+
+        let visible = self.visible_patterns(command, &view);
+        let patterns: Vec<PathPattern> = visible.iter().flat_map(|text| text.parse()).collect();
+        view.is_read_only = self.may_see_denied_file(&patterns);
+        view.visible = Some(visible);
         Ok(view)
     }
 
-    /// Returns true if a denied file can appear in a directory that the module may read.
-    fn may_see_denied_file(&self) -> bool {
-        self.permissions().grant.files.read.iter().filter(|read| !read.is_exact()).any(|read| {
+    /// Returns true if a denied file can appear in a directory of the `visible` patterns.
+    fn may_see_denied_file(&self, visible: &[PathPattern]) -> bool {
+        visible.iter().filter(|read| !read.is_exact()).any(|read| {
             self.denied_patterns().any(|denied| {
                 denied.touches_beneath(&read.literal_directory())
                     && !denied.covers_beneath(&read.literal_directory())

@@ -37,6 +37,9 @@ pub struct PrivateCopy {
     pub hidden: Vec<OsString>,
     /// Patterns of files that a program with [`visible`](Self::visible) cannot open, even if they appear after its start.
     pub denied: Vec<String>,
+    /// True if the program can write only to its temporary directories and to `writable`. It could otherwise
+    /// give a `denied` file another name, and open that.
+    pub is_read_only: bool,
     /// Files of the copy for which the report says if the program has touched one.
     #[serde(with = "path_bytes")]
     pub watched: Vec<PathBuf>,

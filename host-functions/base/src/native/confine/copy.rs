@@ -100,12 +100,13 @@ pub(super) fn enter(
     let table = mount_list().confining("listing the mounts")?;
     // A policy may let a program run without a sandbox if the node cannot make one. Other users must not cause that,
     // so only these errors say so.
-    let without_overlay = assemble(root, view, &table).map_err(|error| match error.kind() {
-        ErrorKind::PermissionDenied | ErrorKind::Unsupported | ErrorKind::InvalidInput => {
-            HelperError::confine("copying the node's mounts", error)
-        }
-        _ => HelperError::other("copying the node's mounts", error),
-    })?;
+    let Assembled { overlays, without_overlay } =
+        assemble(root, view, &table).map_err(|error| match error.kind() {
+            ErrorKind::PermissionDenied | ErrorKind::Unsupported | ErrorKind::InvalidInput => {
+                HelperError::confine("copying the node's mounts", error)
+            }
+            _ => HelperError::other("copying the node's mounts", error),
+        })?;
 
     let copy = Root::open(&staged("root", 0)).confining("opening the copy")?;
     // A planned object may take the place of a link on the way to a hidden one.
@@ -126,6 +127,11 @@ pub(super) fn enter(
     if !hosts.is_empty() {
         prepend_hosts(&copy, hosts)
             .map_err(|error| HelperError::other("writing `/etc/hosts`", error))?;
+    }
+
+    if view.is_read_only {
+        let protected = overlays.iter().try_for_each(make_read_only);
+        protected.map_err(|error| HelperError::other("making the copy read-only", error))?;
     }
 
     let top = match &view.visible {
@@ -222,8 +228,14 @@ fn layers(root: &Path, view: &PrivateCopy, table: &[u8]) -> Vec<(PathBuf, Layer)
     layers
 }
 
-/// Mounts the stage, with the copy as `root0` and its devices as `devices0`. Returns what [`enter`] does.
-fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<Vec<PathBuf>> {
+/// The mounts of a copy that are meant to be under an overlay.
+struct Assembled {
+    overlays: Vec<OwnedFd>,
+    without_overlay: Vec<PathBuf>,
+}
+
+/// Mounts the stage, with the copy as `root0` and its devices as `devices0`.
+fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<Assembled> {
     // The stage hides the node's `/dev`, so everything is cloned before.
     let devices = DEVICES.map(|name| clone_mount(open_path(Path::new("/dev").join(name))?));
     let node = Root::open(root).map_err(io::Error::other)?;
@@ -249,6 +261,7 @@ fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<Vec<Pat
     stage_devices(devices)?;
 
     let mut copy = None;
+    let mut overlays = Vec::new();
     let mut without_overlay = Vec::new();
     for (number, (path, layer, kind, tree)) in trees.into_iter().enumerate() {
         let is_written = layer == Layer::Direct(HARMLESS);
@@ -281,9 +294,12 @@ fn assemble(root: &Path, view: &PrivateCopy, table: &[u8]) -> io::Result<Vec<Pat
             },
         }
         add_flags(&tree, flags)?;
+        if view.is_read_only && matches!(layer, Layer::Overlay(_)) {
+            overlays.push(tree);
+        }
     }
 
-    Ok(without_overlay)
+    Ok(Assembled { overlays, without_overlay })
 }
 
 /// Adds flags to an attached mount.
