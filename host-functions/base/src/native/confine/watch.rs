@@ -1,7 +1,7 @@
 //! Detects that a program has touched one of some files of its copy, or has listed its processes.
 
 use std::mem::MaybeUninit;
-use std::os::fd::{BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,13 +14,13 @@ use nix::sys::fanotify::{
 use runtime_machine::mount_table;
 use runtime_machine::mounts::path_of;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
-use rustix::fs::{AtFlags, StatxAttributes, StatxFlags};
+use rustix::fs::{AtFlags, CWD, Mode, ResolveFlags, StatxAttributes, StatxFlags, openat2};
 use rustix::io::Errno;
 
 use super::super::spec::HelperError;
 use super::super::view::PrivateCopy;
 use super::Confining as _;
-use super::copy::{KERNEL_TYPES, mount_list};
+use super::copy::{KERNEL_TYPES, PATH_ONLY, mount_list};
 use crate::files::labels::Label;
 use crate::tree::identity::FileIdentity;
 
@@ -128,7 +128,7 @@ impl<'a> OpenWatch<'a> {
         for mount in mount_table::topmost(&mount_list().ok()?) {
             if !KERNEL_TYPES.contains(&mount.kind.as_str()) {
                 let flags = MarkFlags::FAN_MARK_ADD | MarkFlags::FAN_MARK_MOUNT;
-                let marked = queue.mark(flags, event, rustix::fs::CWD, Some(&mount.point));
+                let marked = queue.mark(flags, event, CWD, Some(&mount.point));
                 // With these errors, another mount hides it.
                 is_complete &=
                     matches!(marked, Ok(()) | Err(nix::Error::ENOENT | nix::Error::ENOTDIR));
@@ -169,9 +169,11 @@ impl<'a> OpenWatch<'a> {
         });
     }
 
+    /// Follows no link, because a module can plan one at a known path.
     fn known(&self) -> Vec<FileIdentity> {
-        let known = self.known_secret_files.iter().filter_map(|path| rustix::fs::stat(path).ok());
-        known.map(|stat| FileIdentity::of(&stat)).collect()
+        let open = |path| openat2(CWD, path, PATH_ONLY, Mode::empty(), ResolveFlags::NO_SYMLINKS);
+        let files = self.known_secret_files.iter().flat_map(open);
+        files.flat_map(|file| FileIdentity::of_fd(file.as_fd())).collect()
     }
 
     /// Kills what the program has left, and returns true if a moved secret was opened. `None` if
