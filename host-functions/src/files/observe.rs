@@ -173,7 +173,7 @@ impl HostContext {
         if let Some(slot) = self.permissions().secrets().filter(may_be_written).find(is_found) {
             return ContentName::Asset(AssetName::Secret(slot.to_owned()));
         }
-        if self.permissions().assets.contains_key(&plain) {
+        if !is_of_other_resource && self.permissions().assets.contains_key(&plain) {
             ContentName::Asset(plain)
         } else {
             ContentName::Hidden

@@ -3,7 +3,7 @@
 use std::io::Read as _;
 use std::os::unix::ffi::OsStringExt as _;
 
-use host_access::{AssetName, Attributes, NodePath, SecretForm, Sensitivity, join};
+use host_access::{Access, AssetName, Attributes, NodePath, SecretForm, Sensitivity, join};
 use host_base::error::HostCallError;
 use host_base::native::{
     PlannedContent, PlannedKind, PlannedObject, PrivateCopy, ProcessReport, ProcessStatus,
@@ -122,7 +122,13 @@ impl HostContext {
                     matches!(asset, AssetName::Secret(slot) if self.plain_secret(slot).is_some_and(|own| **own == *bytes))
                 })
             };
-            if content.is_secret && !is_own(&content.bytes) && !self.may_read_secret(key) {
+            // A comparison with the secret of another file would confirm a guess.
+            let may_write =
+                self.permissions().effects.iter().any(|effect| effect.permits(Access::Write, key));
+            if content.is_secret
+                && !(may_write && is_own(&content.bytes))
+                && !self.may_read_secret(key)
+            {
                 *content = PlannedContent::default();
             }
         }
