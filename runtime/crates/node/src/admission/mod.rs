@@ -30,7 +30,7 @@ use runtime_bundle::Bundle;
 use runtime_engine::declaration::providers::ProviderPreference;
 use runtime_engine::{Engine, Module, Provider};
 use runtime_model::cache::CacheSource;
-use runtime_model::catalog::Catalog;
+use runtime_model::catalog::{Catalog, CatalogState, Resource};
 use runtime_model::ids::{ProviderName, TypeName};
 use runtime_model::properties::Properties;
 use runtime_model::report::{Note, NoteKind, Severity};
@@ -61,7 +61,7 @@ pub struct AdmittedBundle {
 
 impl AdmittedBundle {
     /// Returns what a resource of the catalog declares about its path.
-    pub(crate) fn properties(&self, resource: &runtime_model::catalog::Resource) -> Properties {
+    pub(crate) fn properties(&self, resource: &Resource) -> Properties {
         Properties::of(resource, self.modules[&resource.id.type_name].module.description())
     }
 }
@@ -163,6 +163,7 @@ pub fn admit(
     target::check(&catalog.target_facts, facts)?;
 
     providers::drop_unchecked_footprints(&mut catalog, &providers);
+    drop_foreign_access(&mut catalog, &modules);
 
     let mut notes = of_providers.notes;
     notes.extend(unused_rules(&catalog, policy));
@@ -180,6 +181,26 @@ pub fn admit(
         notes,
         cache_file: cache.and_then(|cache| cache.updated_file()),
     })
+}
+
+/// Forgets the keys and rules that foreign modules say they give. A false one would silence the safeguards for revoked access.
+fn drop_foreign_access(catalog: &mut Arc<Catalog>, modules: &BTreeMap<TypeName, AdmittedModule>) {
+    let has_foreign_access = |resource: &Resource| {
+        resource.state.semantics().is_some_and(|semantics| semantics.access.is_some())
+            && !modules[&resource.id.type_name].grant.builtin
+    };
+
+    // A change may copy the whole catalog.
+    if !catalog.resources.iter().any(has_foreign_access) {
+        return;
+    }
+    for resource in &mut Arc::make_mut(catalog).resources {
+        if has_foreign_access(resource)
+            && let CatalogState::Compiled { semantics, .. } = &mut resource.state
+        {
+            semantics.access = None;
+        }
+    }
 }
 
 fn unused_rules(catalog: &Catalog, policy: &Policy) -> Vec<Note> {
