@@ -98,8 +98,8 @@ fn program_sees_only_granted_entry_of_private_directory() {
 
 #[test]
 fn deny_covers_new_files() {
-    let script =
-        "cd /data/0/spare; cat 1/env || exit; until ls | grep -qx 2; do sleep 0.1; done; cat 2/*";
+    let script = "cd /data/0/spare; cat 1/env || exit; until ls | grep -qx 2; do sleep 0.1; done
+        ln 2/env 2/linked; mv 2/env 2/moved; cat 2/*";
     let case = case(Mounts::None, [call("processes#query", &[command(script)], 1)]);
     let world = World::of(&case);
     let policy = world.machine.read(POLICY).replace(r#""4s""#, r#""60s""#);
