@@ -238,12 +238,6 @@ fn suggested_policy_rule(permissions: &Permissions, rule: &DenialRule) -> Option
                 "module \"container\" {\n  containers { privileged = [\"*\"] }\n}".to_owned(),
             );
         }
-        DenialRule::SecretBesideModule { module, path } => {
-            let path = as_policy_literal(path)?;
-            return Some(format!(
-                "module \"{module}\" {{\n  files {{ secrets = [\"{path}\"] }}\n}}"
-            ));
-        }
         DenialRule::NotGranted { access, path, beneath } => {
             let path = as_policy_literal(path)?;
             let beneath = if *beneath { format!(", \"{path}/**\"") } else { String::new() };
@@ -420,7 +414,7 @@ impl fmt::Display for DenialRule {
             DenialRule::PrivilegeFlag { flag, what } => write!(f, "{what} needs the flag `{flag}` in policy"),
             DenialRule::Protected { what } => write!(f, "no policy can allow this call for {what}"),
             DenialRule::Mountable { pattern } => write!(f, "a container may mount `{}`, and would get any file through a link at or above that path; mount a path that only root can replace", escape_bytes(pattern.as_bytes())),
-            DenialRule::SecretBesideModule { module, path } => write!(f, "the module `{module}` may write `{}` or a directory above it, and so could get the secret; choose another path or a narrower mode, or let that module read the secret", escape_bytes(path)),
+            DenialRule::SecretBesideModule { module, path } => write!(f, "the module `{module}` may write `{}` or a directory above it, and so could get the secret; choose another path or a narrower mode, or list the path in `files {{ secrets }}` of the policy rule that lets that module write it", escape_bytes(path)),
             DenialRule::AssetNotListed => f.write_str("the module's `validate` did not list this asset"),
             DenialRule::SensitiveAsset => f.write_str("the asset is sensitive"),
             DenialRule::SensitiveContent => f.write_str("the content may be a sensitive value of the resource"),
