@@ -11,6 +11,7 @@ use runtime_engine::{
     Attempt, CheckResult, InSyncReading, LifecycleContext, ValidatedState, on_large_stack,
 };
 use runtime_model::canonical::CanonicalJson;
+use runtime_model::catalog::Claim;
 use runtime_model::digest::AssetDigest;
 use runtime_model::ids::ResourceId;
 use runtime_state::journal::ResourceRecord;
@@ -158,12 +159,23 @@ impl<'c> ChangedObject<'c> {
         Some(if is_other { Drift::Displaced } else { Drift::Unchanged })
     }
 
-    /// Returns the outputs of the object, if the undo has created it again as `restored` describes it.
-    pub(super) fn new_outputs(&self, restored: &ResourceRecord) -> Option<Json> {
-        let earlier_id = self.stable_id_in(restored.outputs.as_ref())?;
-        if self.declared.stable_id.as_deref() == Some(earlier_id) {
+    /// Returns the outputs of the object of `restored`, if it is among the deleted objects that the undo has `recreated`.
+    /// Any other object with that name is somebody else's.
+    pub(super) fn new_outputs(
+        &self,
+        restored: &ResourceRecord,
+        recreated: &[&DeclaredState],
+    ) -> Option<Json> {
+        self.stable_id_in(restored.outputs.as_ref())?;
+        let validated = on_large_stack(|| self.admitted.validate(&restored.inputs.json())).ok()?;
+        let is_recreated = |claim: &Claim| {
+            let name = (claim.domain.clone(), claim.key.to_string());
+            recreated.iter().any(|deleted| deleted.claims.contains(&name))
+        };
+        if recreated.is_empty() || !validated.footprint.claims.iter().all(is_recreated) {
             return None;
         }
+
         match self.check(&restored.inputs)? {
             CheckResult::InSync(reading) => reading.outputs,
             _ => None,

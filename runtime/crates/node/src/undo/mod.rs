@@ -357,7 +357,12 @@ impl Work for Undoing<'_> {
             .map_err(unfinished)?;
 
         // An object that the undo has created again has a new id. The next run must not take it for a stranger's.
-        for resource in restored.iter().filter(|resource| !left.contains(**resource)) {
+        let undone = || restored.iter().filter(|resource| !left.contains(**resource));
+        let recreated: Vec<_> = undone()
+            .flat_map(|resource| undo.declared_states(resource))
+            .filter(|state| state.change == ChangeKind::Deletion)
+            .collect();
+        for resource in undone() {
             let state_dir = &session.request.state_dir;
             if selection.cause != UndoCause::LockOut
                 && let Some(declared) = undo.declared_states(resource).first()
@@ -365,7 +370,7 @@ impl Work for Undoing<'_> {
                     drift::ChangedObject::load(&session.context, state_dir, resource, declared)
                 && let Some(record) =
                     store.view().recorded(owner, object.id()).map_err(unfinished)?
-                && let Some(outputs) = object.new_outputs(&record)
+                && let Some(outputs) = object.new_outputs(&record, &recreated)
             {
                 store.set_outputs(owner, object.id(), &outputs).map_err(unfinished)?;
             }
