@@ -41,6 +41,7 @@ fn waiting() -> Catalog {
             health: Vec::new(),
             forbids_replacement: false,
             adopts: false,
+            has_own_configuration: false,
             needs: Default::default(),
             state,
             providers: None,

@@ -74,6 +74,7 @@ fn directory(name: &str, path: &str) -> Resource {
         health: Vec::new(),
         forbids_replacement: false,
         adopts: false,
+        has_own_configuration: false,
         needs: Default::default(),
         state: CatalogState::Compiled {
             desired: CanonicalJson::new(&desired).unwrap(),

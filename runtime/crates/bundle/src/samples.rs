@@ -69,6 +69,7 @@ pub(crate) fn resource(name: &str, assets: &[BundleAsset]) -> Resource {
         health: Vec::new(),
         forbids_replacement: false,
         adopts: false,
+        has_own_configuration: false,
         needs: Default::default(),
         state: CatalogState::Compiled {
             desired: CanonicalJson::new(&json!({ "path": path, "mode": 420 }))

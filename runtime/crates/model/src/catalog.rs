@@ -179,6 +179,9 @@ pub struct Resource {
     /// True if the object counts as one that a run has created, whoever made it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub adopts: bool,
+    /// True if it has a `configuration` block of its own, instead of the shared one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_own_configuration: bool,
     /// True if a change takes effect only after a reboot.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_reboot: bool,

@@ -349,6 +349,7 @@ mod tests {
             health: Vec::new(),
             forbids_replacement: false,
             adopts: false,
+            has_own_configuration: false,
             needs: Default::default(),
             state: CatalogState::Skipped,
             providers: None,

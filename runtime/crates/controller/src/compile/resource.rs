@@ -11,6 +11,7 @@ use runtime_language::slots;
 use runtime_language::value::{Taint, Value, ValueData};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{CatalogState, Control, Footprint, Resource, SourcePosition};
+use runtime_model::description::CONFIGURATION_BLOCK;
 use runtime_model::expression::{Expression, ExpressionKind, Operator};
 use runtime_model::health::Health;
 use runtime_model::ids::{ProviderName, ResourceId, SecretSlot};
@@ -201,6 +202,10 @@ impl Compiler {
             health: Vec::new(),
             forbids_replacement: declaration.meta.replace == Some(false),
             adopts: declaration.meta.adopt == Some(true),
+            has_own_configuration: declaration
+                .blocks
+                .iter()
+                .any(|block| block.name == CONFIGURATION_BLOCK && !block.is_shared),
             needs: declaration.meta.needs.clone(),
             state,
             providers: None,

@@ -240,6 +240,8 @@ pub struct ManifestBlock {
     pub for_each: Option<Expression>,
     /// Attributes by the name in the text, which may be an alias.
     pub attributes: AttributeMap,
+    /// True for the copy of a block that all resources of the type share.
+    pub is_shared: bool,
 }
 
 /// Part of a declaration that holds attributes.

@@ -715,6 +715,7 @@ impl<'s> ManifestReader<'s> {
         for resource in of_type {
             let configuration = ManifestBlock {
                 labels: Vec::new(),
+                is_shared: true,
                 ..self.child_block(block, &resource.id, names)
             };
             Arc::make_mut(&mut resource.blocks).push(configuration);

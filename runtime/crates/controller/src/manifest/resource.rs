@@ -167,6 +167,7 @@ impl ManifestReader<'_> {
             span: self.header(block),
             for_each,
             attributes,
+            is_shared: false,
         }
     }
 

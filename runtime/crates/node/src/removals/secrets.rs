@@ -26,7 +26,7 @@ pub(crate) struct SecretSources<'r> {
 
 impl SecretSources<'_> {
     /// Returns the record with the credentials of the `configuration` block that the manifest has kept,
-    /// and gives the run their values. `None` unless that block is for the same server.
+    /// and gives the run their values. `None` unless the resource has used that block, and it is for the same server.
     pub(super) fn with_kept_credentials(
         &self,
         id: &ResourceId,
@@ -34,6 +34,9 @@ impl SecretSources<'_> {
         description: &Description,
         admitted: &AdmittedBundle,
     ) -> Option<ResourceRecord> {
+        if recorded.removal.has_own_configuration {
+            return None;
+        }
         let mut current = admitted.catalog.configurations.get(&id.type_name)?.clone();
         let mut inputs = recorded.inputs.json();
         for attribute in description.attributes_of(Some(CONFIGURATION_BLOCK)) {

@@ -76,7 +76,7 @@ fn in_absent_state(
 
     let desired_state = DesiredState::read(recorded.inputs.json(), description.has_providers)?;
     let failed = |error: DefinitionError| error.to_string();
-    let (desired, validated, providers, recorded) = on_large_stack(|| {
+    let (desired, validated, providers, of_record) = on_large_stack(|| {
         let recorded = module
             .validate(&desired_state.desired)
             .map(|recorded| recorded.footprint)
@@ -93,7 +93,7 @@ fn in_absent_state(
     })?;
 
     let mut footprint = validated.footprint;
-    footprint.effects.extend(additional_read_effects(recorded.effects, &footprint.effects));
+    footprint.effects.extend(additional_read_effects(of_record.effects, &footprint.effects));
     Ok(Resource {
         id: id.clone(),
         source: SourcePosition { file: String::new(), line: 1, column: 1 },
@@ -105,6 +105,7 @@ fn in_absent_state(
         health: Vec::new(),
         forbids_replacement: false,
         adopts: false,
+        has_own_configuration: recorded.removal.has_own_configuration,
         needs: Default::default(),
         state: CatalogState::Compiled {
             desired: canonical_json(&desired)?,
@@ -296,24 +297,28 @@ pub fn is_configuration_slot(slot: &SecretSlot) -> bool {
     host_access::is_configuration_slot(slot.as_str())
 }
 
-/// Gives each deletion the current credentials of its type. Requires a large stack.
+/// Gives each deletion the current credentials of the shared block that it has used. Requires a large stack.
 pub(super) fn refresh_credentials(
     resources: &mut [Result<Box<ResolvedResource>, ResolveFailure>],
     secrets: &RunSecrets,
 ) {
-    let has_configuration = |resource: &&mut Box<ResolvedResource>| {
+    // Another block may have the credentials of another account, at which the same name is another object.
+    let has_shared_configuration = |resource: &&mut Box<ResolvedResource>| {
         resource.provider.is_none()
+            && !resource.resource().has_own_configuration
             && resource.module().description().block(CONFIGURATION_BLOCK).is_some()
     };
     let (deletions, declared): (Vec<_>, Vec<_>) = resources
         .iter_mut()
         .flatten()
-        .filter(has_configuration)
+        .filter(has_shared_configuration)
         .partition(|resource| resource.is_removal());
 
     for deletion in deletions {
-        let mut siblings =
-            declared.iter().filter(|sibling| sibling.id().type_name == deletion.id().type_name);
+        let mut siblings = declared.iter().filter(|sibling| {
+            sibling.id().type_name == deletion.id().type_name
+                && sibling.id().role() == deletion.id().role()
+        });
         if let Some(configured) =
             siblings.find_map(|sibling| deletion.with_credentials_of(sibling, secrets))
         {

@@ -221,6 +221,9 @@ pub struct Removal {
     /// What the command of the resource does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command_effect: Option<Box<CommandEffect>>,
+    /// True if the resource had a `configuration` block of its own. The shared block may be for another account.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_own_configuration: bool,
     /// Where a deletion can find the value of each secret again.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secret_origins: BTreeMap<SecretSlot, SecretOrigin>,

@@ -130,6 +130,7 @@ impl ResourceTurn<'_> {
                 || self.recorded().is_some_and(|recorded| recorded.removal.deletes));
         if self.resolved.removed() == Removed::Delete || is_of_hotfix {
             removal.deletes = true;
+            removal.has_own_configuration = self.resolved.resource().has_own_configuration;
             let slots = self.resolved.secrets.iter();
             removal.secret_origins = slots
                 .filter_map(|slot| Some((slot.clone(), self.run.fingerprints.origin(slot)?)))
