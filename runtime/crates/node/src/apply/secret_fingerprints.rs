@@ -32,9 +32,12 @@ impl SecretFingerprints {
     }
 
     /// Returns where a later run can find the value in `slot` again.
-    pub(super) fn origin(&self, slot: &SecretSlot) -> Option<SecretOrigin> {
+    pub(super) fn origin(&self, slot: &SecretSlot, has_server: bool) -> Option<SecretOrigin> {
         let value = self.secrets.slot(slot)?;
         match self.secrets.node_secrets().iter().find(|(_, of_node)| **of_node == value) {
+            Some((name, _)) if has_server => {
+                Some(SecretOrigin::NodeValue(name.clone(), self.of_value(slot)?))
+            }
             Some((name, _)) => Some(SecretOrigin::Node(name.clone())),
             None => self.of_value(slot).map(SecretOrigin::Fingerprint),
         }

@@ -575,7 +575,6 @@ impl Planner<'_> {
         let description = module.module.description();
         let configured =
             self.secrets.with_kept_credentials(id, recorded, description, self.admitted);
-        let may_be_for_other_server = description.server.is_some() && configured.is_none();
         let recorded = configured.as_ref().unwrap_or(recorded);
         let mut resource = removal(id, recorded, modules, &[])?;
         let lost_secrets = self.secrets.restore(
@@ -583,7 +582,6 @@ impl Planner<'_> {
             recorded,
             self.admitted,
             &self.context.policy,
-            may_be_for_other_server,
         );
         if !lost_secrets.is_empty() {
             resource = removal(id, recorded, modules, &lost_secrets)?;

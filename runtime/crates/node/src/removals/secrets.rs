@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use host_access::{SECRET, is_configuration_slot};
+use host_access::SECRET;
 use runtime_engine::canonical_json;
 use runtime_model::catalog::Resource;
 use runtime_model::description::{CONFIGURATION_BLOCK, Description};
-use runtime_model::ids::{ResourceId, SecretSlot};
-use runtime_model::secret::{placeholder, slot_of};
+use runtime_model::ids::{ResourceId, SecretName, SecretSlot};
+use runtime_model::secret::{SecretValue, placeholder, slot_of};
 use runtime_policy::Policy;
 use runtime_state::FingerprintKey;
 use runtime_state::journal::{ResourceRecord, SecretOrigin};
@@ -65,14 +65,13 @@ impl SecretSources<'_> {
 
     /// Gives the run the values of the secrets that `deletion` has, and returns the slots that stay empty.
     ///
-    /// With `may_be_for_other_server`, it reads no credential from the node, where a name can have a new value.
+    /// A server gets only the value of a node's secret that it has got before. A new one may be meant for another server.
     pub(super) fn restore(
         &self,
         (deletion, module): (&Resource, &AdmittedModule),
         recorded: &ResourceRecord,
         admitted: &AdmittedBundle,
         policy: &Policy,
-        may_be_for_other_server: bool,
     ) -> Vec<String> {
         let desired = deletion.state.desired().map_or("", |desired| desired.text());
         let owner = &admitted.catalog.owner;
@@ -85,32 +84,25 @@ impl SecretSources<'_> {
             .iter()
             .filter(|(slot, _)| desired.contains(slot.as_str()))
         {
+            let of_node = |name: &SecretName| {
+                let reader = with_effects_of_slot(deletion, slot);
+                let limit = policy.secret_limit(name, owner, bundle, &reader)?;
+                let mut read =
+                    crate::secrets::read(self.directory, std::slice::from_ref(name)).ok()?;
+                Some((read.remove(name)?, Some(limit)))
+            };
             let found = match origin {
                 // The slot of an old object has the address of the declared resource, whose module could use it.
                 _ if !module.grant.builtin && slot.resource().as_ref() != Some(&deletion.id) => {
                     None
                 }
-                SecretOrigin::Node(_)
-                    if may_be_for_other_server && is_configuration_slot(slot.as_str()) =>
-                {
-                    None
-                }
-                SecretOrigin::Node(name) => {
-                    let reader = with_effects_of_slot(deletion, slot);
-                    policy.secret_limit(name, owner, bundle, &reader).and_then(|limit| {
-                        let mut read =
-                            crate::secrets::read(self.directory, std::slice::from_ref(name))
-                                .ok()?;
-                        Some((read.remove(name)?, Some(limit)))
-                    })
+                SecretOrigin::Node(name) => of_node(name),
+                SecretOrigin::NodeValue(name, fingerprint) => {
+                    of_node(name).filter(|(value, _)| self.matches(value, fingerprint))
                 }
                 SecretOrigin::Fingerprint(fingerprint) => {
                     let mut values = admitted.bundle.secrets().values();
-                    let value = values.find(|value| {
-                        self.key.is_some_and(|key| {
-                            key.fingerprint_of_value(Some((*value).clone())) == *fingerprint
-                        })
-                    });
+                    let value = values.find(|value| self.matches(value, fingerprint));
                     value.map(|value| (value.clone(), None))
                 }
             };
@@ -122,6 +114,10 @@ impl SecretSources<'_> {
         }
 
         lost
+    }
+
+    fn matches(&self, value: &SecretValue, fingerprint: &str) -> bool {
+        self.key.is_some_and(|key| key.fingerprint_of_value(Some(value.clone())) == fingerprint)
     }
 }
 

@@ -235,6 +235,8 @@ pub struct Removal {
 pub enum SecretOrigin {
     /// A secret of the node.
     Node(SecretName),
+    /// A secret of the node that one server has got, with the fingerprint of that value.
+    NodeValue(SecretName, String),
     /// A value of the bundle, by its fingerprint under the key of the node.
     Fingerprint(String),
 }
