@@ -11,6 +11,7 @@ use runtime_engine::{
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::description::{CONFIGURATION_BLOCK, Selectors};
 use runtime_model::report::{Action, ReportedPhase, RunMode};
+use runtime_model::secret::{has_slot, slot_of};
 use runtime_state::journal::{JournalError, ResourceRecord};
 use serde_json::Value as Json;
 
@@ -274,14 +275,20 @@ impl ResourceTurn<'_> {
         locating.any(|name| last[CONFIGURATION_BLOCK][name] != desired[CONFIGURATION_BLOCK][name])
     }
 
+    /// Returns a recorded state with the secrets that this resource can use.
     pub(super) fn with_current_credentials(&self, recorded: CanonicalJson) -> CanonicalJson {
-        let current = &self.resolved.desired.json()[CONFIGURATION_BLOCK];
-        canonical_json(&with_credentials(
-            recorded.json(),
-            current,
-            self.resolved.module().description(),
-        ))
-        .unwrap_or(recorded)
+        let desired = self.resolved.desired.json();
+        let description = self.resolved.module().description();
+        let mut state =
+            with_credentials(recorded.json(), &desired[CONFIGURATION_BLOCK], description);
+
+        // The slots of a renamed resource have its former address.
+        for (name, value) in state.as_object_mut().into_iter().flatten() {
+            if slot_of(value).is_ok_and(|slot| slot.is_some()) && has_slot(&desired[name]) {
+                value.clone_from(&desired[name]);
+            }
+        }
+        canonical_json(&state).unwrap_or(recorded)
     }
 
     /// Returns the record, if it describes the object that the resource names now.
