@@ -22,6 +22,9 @@ use crate::context::RunContext;
 use crate::removals::stored_modules;
 use crate::resolve::permissions;
 
+/// Takes the place of the digest of an observed state until the change is verified. It equals no digest, so an undo keeps the object.
+pub(crate) const UNVERIFIED: &str = "unverified";
+
 /// Returns the form in which the undo log keeps an observed state.
 pub(crate) fn digest_of_observed(observed: &CanonicalJson) -> String {
     AssetDigest::of(observed.text().as_bytes()).to_string()
@@ -38,23 +41,34 @@ pub(super) fn keep_changed_objects(
 ) {
     undo.keep_drifted_objects(|change| {
         if is_resumed && change.is_partly_undone {
-            compare_ids(context, state_dir, change)
+            compare_if_identified(context, state_dir, change, ChangedObject::drift_of_id)
         } else {
             first_drift(context, state_dir, change, ChangedObject::drift)
         }
     });
 }
 
-/// Has `undo` keep only the objects that somebody has put in the place of those of the run.
+/// Has the rollback `undo` keep the objects with a stable id that somebody has edited or put in the place of those of the run.
 pub(super) fn keep_other_objects(undo: &mut Undo, context: &RunContext, state_dir: &Path) {
-    undo.keep_drifted_objects(|change| compare_ids(context, state_dir, change));
+    undo.keep_drifted_objects(|change| {
+        compare_if_identified(context, state_dir, change, |object| {
+            // The object of a failed change differs anyway.
+            let is_verified = object.declared.observed.as_deref() != Some(UNVERIFIED);
+            if is_verified && !change.is_partly_undone {
+                object.drift()
+            } else {
+                object.drift_of_id()
+            }
+        })
+    });
 }
 
-/// Compares only the stable ids of the objects that `change` has left.
-fn compare_ids(
-    context: &RunContext,
+/// Like [`first_drift`] for a type with stable ids. The objects of other types count as unchanged.
+fn compare_if_identified<'c>(
+    context: &'c RunContext,
     state_dir: &Path,
-    change: &ForeignChange<'_>,
+    change: &ForeignChange<'c>,
+    compare: impl Fn(&ChangedObject<'c>) -> Option<Drift>,
 ) -> Option<Drift> {
     let digest = change.module.digest.parse().ok()?;
     let id: ResourceId = change.resource.parse().ok()?;
@@ -65,7 +79,7 @@ fn compare_ids(
     };
 
     if has_stable_id {
-        first_drift(context, state_dir, change, ChangedObject::drift_of_id)
+        first_drift(context, state_dir, change, compare)
     } else {
         Some(Drift::Unchanged)
     }

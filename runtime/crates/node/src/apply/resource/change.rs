@@ -18,7 +18,7 @@ use crate::apply::gate::open_gate;
 use crate::apply::verdict::FailureVerdict;
 use crate::apply::{journal_action, verdict};
 use crate::ending::Ending;
-use crate::undo::digest_of_observed;
+use crate::undo::{UNVERIFIED, digest_of_observed};
 
 /// A change that the module has made and verified.
 struct Converged {
@@ -101,7 +101,7 @@ impl ResourceTurn<'_> {
         &self,
         attempt: &mut Attempt,
         stable_id: Option<&str>,
-        observed: Option<&CanonicalJson>,
+        observed: Option<String>,
     ) {
         if self.resolved.admitted().grant.builtin {
             return;
@@ -111,7 +111,7 @@ impl ResourceTurn<'_> {
         attempt.host().record_declared_state(ChangeRecord {
             desired: self.resolved.desired.text(),
             stable_id,
-            observed: observed.map(digest_of_observed),
+            observed,
             claims: claims.map(|claim| (claim.domain.clone(), claim.key.to_string())).collect(),
             change: match self.report.action {
                 Action::Create => ChangeKind::Creation,
@@ -135,7 +135,7 @@ impl ResourceTurn<'_> {
 
         // An undo must know the id of the object, also if the verification fails.
         let id = outcome.outputs.as_ref().and_then(|outputs| self.stable_id_in(outputs));
-        self.record_left_object(attempt, id, None);
+        self.record_left_object(attempt, id, Some(UNVERIFIED.to_owned()));
 
         let verified = attempt.verify(context).await;
         let observed = match self.answer_of(ReportedPhase::Verify, verified, attempt)? {
@@ -145,7 +145,7 @@ impl ResourceTurn<'_> {
             }
         };
 
-        self.record_left_object(attempt, id, observed.as_ref());
+        self.record_left_object(attempt, id, observed.as_ref().map(digest_of_observed));
         Ok(Converged { outcome, observed })
     }
 
