@@ -207,7 +207,7 @@ impl ResourceTurn<'_> {
                     "the object counts as created, since it is as the failed creation intended it"
                 } else {
                     "a failed or killed run may have created the object, or somebody else; \
-                     no run deletes or replaces it without `meta { adopt = true }`"
+                     no removal or replacement deletes it without `meta { adopt = true }`"
                 });
                 if self.run.mode == RunMode::Apply {
                     self.run.journal().keep(&self.run.owner, self.resolved.id(), record.clone())?;
