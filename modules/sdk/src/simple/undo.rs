@@ -7,9 +7,11 @@ use super::definition::is_absent;
 use super::simple_type::{ErasedType, Object};
 use super::{Error, Need, Result};
 use crate::attribute::FieldRole;
+use crate::bindings::runtime::host::types::TextPart;
 use crate::parameters::Values;
 use crate::undo::Step;
-use crate::{Change, json, log};
+use crate::values::secret_slot;
+use crate::{Change, Text, json, log};
 
 thread_local! {
     /// The steps so far, while an undo is recorded.
@@ -35,6 +37,20 @@ pub(super) fn require_real_change() -> Result<()> {
         return Err(Error::new("the way back needs more than programs and requests"));
     }
     Ok(())
+}
+
+/// Returns true if `step` passes on the secret in `slot`, or a hash of any secret.
+fn has_slot(step: &Step, slot: &str) -> bool {
+    let texts: Vec<&Text> = match step {
+        Step::Request(request) => request.body.iter().collect(),
+        Step::Program(command) => {
+            let variables = command.environment.iter().map(|(_, value)| value);
+            command.arguments.iter().chain(variables).chain(&command.stdin).collect()
+        }
+    };
+    texts.iter().flat_map(|text| &text.parts).any(|part| {
+        matches!(part, TextPart::Secret(secret) if secret.slot == slot || secret.slot.contains("/#"))
+    })
 }
 
 fn record(change: impl FnOnce() -> Result<()>) -> Result<Vec<Step>> {
@@ -129,17 +145,30 @@ impl ErasedType {
 
         let mut values = self.found_values(earlier, FieldRole::Attribute)?;
         let mut restored = desired.clone();
-        for attribute in self.fields_in(FieldRole::Attribute).filter(|field| !field.is_sensitive())
-        {
+        let mut secrets = Vec::new();
+        for attribute in self.fields_in(FieldRole::Attribute) {
             let name = attribute.name();
-            match values.remove_entry(name) {
-                Some(entry) => restored.extend([entry]),
-                None => drop(restored.remove(name)),
+            if attribute.is_sensitive() && !self.table.is_declared {
+                secrets.extend(desired.get(name).and_then(secret_slot).map(|slot| (name, slot)));
+                if !attribute.is_required() {
+                    restored.remove(name);
+                }
+            } else if !attribute.is_sensitive() {
+                match values.remove_entry(name) {
+                    Some(entry) => restored.extend([entry]),
+                    None => drop(restored.remove(name)),
+                }
             }
         }
 
         let restored = self.declaration(&restored)?;
-        record(|| restored.set(present))
+        let steps = record(|| restored.set(present))?;
+
+        // Somebody may change a leaked password before the undo, which could not notice that.
+        match secrets.iter().find(|(_, slot)| steps.iter().any(|step| has_slot(step, slot))) {
+            Some((name, _)) => Err(Error::new(format!("the way back would set `{name}` again"))),
+            None => Ok(steps),
+        }
     }
 
     /// Gives the host the steps. The change itself has succeeded, so a failure is only a warning.
