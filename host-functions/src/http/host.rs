@@ -123,17 +123,16 @@ impl TryFrom<wit::Request> for HttpRequest {
 
 /// In JSON, only a member of the top object can be the field `_method`, and no text can.
 fn body_overrides_method(headers: &[(HeaderName, GuestText)], body: &GuestText) -> bool {
-    let mut types = headers.iter().filter(|(name, _)| name.as_str().starts_with("content"));
-    let is_json = types.next().is_some_and(|(name, value)| {
-        name == CONTENT_TYPE && value.plain().is_some_and(|value| value == "application/json")
-    });
-    if is_json && types.next().is_none() {
-        let text = body.plain_parts().collect::<Vec<_>>().join("null");
-        if let Ok(members) = serde_json::from_str::<BTreeMap<String, IgnoredAny>>(&text) {
-            return members.contains_key("_method");
-        }
+    let text = body.plain_parts().collect::<Vec<_>>().join("null");
+    let members = serde_json::from_str::<BTreeMap<String, IgnoredAny>>(&text);
+    if members.iter().flat_map(BTreeMap::keys).any(|name| name.eq_ignore_ascii_case("_method")) {
+        return true;
     }
-    overrides_method(&body.plain_parts().collect::<String>())
+
+    let types: Vec<_> =
+        headers.iter().filter(|(name, _)| name.as_str().starts_with("content")).collect();
+    let is_json = matches!(types[..], [(name, GuestText::Plain(value))] if name == CONTENT_TYPE && value == "application/json");
+    !(is_json && members.is_ok()) && overrides_method(&body.plain_parts().collect::<String>())
 }
 
 fn header_name(name: &str) -> Result<HeaderName, HostCallError> {
@@ -165,6 +164,8 @@ mod tests {
             (JSON, r#"{"\u005fmethod":"DELETE"}"#, true),
             (JSON, r#"{"text":"a; method=GET &_method=PUT","inner":{"_method":1}}"#, false),
             (FORM, r#"{"text":"&_method=DELETE&"}"#, true),
+            (JSON, r#"{"_METHOD":"DELETE"}"#, true),
+            ("application/json; charset=utf-8", r#"{"\u005fmethod":"DELETE"}"#, true),
             (FORM, "a=1&[_method]=DELETE", true),
             (FORM, "payment_method=card&method=post", false),
             (PARTS, "Content-Disposition: form-data; name=_method\r\n\r\nDELETE", true),
