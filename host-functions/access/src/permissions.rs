@@ -155,6 +155,11 @@ pub struct AuthorizationContext<'a> {
 }
 
 impl Permissions {
+    /// Returns the name of the module, unless it is built in.
+    pub fn foreign_module(&self) -> Option<&str> {
+        (!self.grant.builtin).then_some(self.module.name.as_str())
+    }
+
     /// Returns true if policy lets the value in `slot` leave the host in this form. The forms of a
     /// derived slot were checked when it was made.
     pub fn allows_form(&self, slot: &str, form: &SecretForm) -> bool {

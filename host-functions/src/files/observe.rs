@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Instant, SystemTime};
 
 use host_access::digest::Digest;
-use host_access::{Access, AccessRequest, AssetName};
+use host_access::{AccessRequest, AssetName};
 use host_base::error::{HostCallError, check_deadline};
 use host_base::files::CHUNK_BYTES;
 use host_base::files::extended::ExtendedAttributes;
@@ -155,13 +155,7 @@ impl HostContext {
         }
         // A comparison with other secrets would let the guest try guesses without a limit.
         let permissions = self.permissions();
-        let is_of_other_resource = mark.is_some_and(|mark| {
-            !permissions.grant.builtin
-                && !permissions
-                    .effects
-                    .iter()
-                    .any(|effect| effect.permits(Access::Write, &mark.path))
-        });
+        let is_of_other_resource = mark.is_some_and(|mark| self.is_kept_from_module(mark));
         let may_be_written = |slot: &&str| {
             permissions.allows_form(slot, &host_access::SecretForm::Plain)
                 && !(is_of_other_resource && permissions.is_derived(slot))

@@ -73,6 +73,32 @@ impl HostContext {
         })
     }
 
+    /// Returns true if the module is foreign, and the secret of `mark` is neither its own nor granted to it.
+    pub(super) fn is_kept_from_module(&self, mark: &SecretFile) -> bool {
+        self.permissions().foreign_module().is_some_and(|module| {
+            mark.foreign_module.as_deref() != Some(module) && !self.has_grant_for_secret(&mark.path)
+        })
+    }
+
+    /// Fails if a foreign module would change a secret that only its directory protects. Without the file, the module could
+    /// open that directory, and have a rollback put the secret back.
+    pub(super) fn refuse_change_of_open_secret(
+        &mut self,
+        request: &AccessRequest,
+        resolved: &ResolvedPath,
+        stat: &Stat,
+    ) -> Result<(), HostCallError> {
+        if stat.st_mode & 0o044 == 0 || self.permissions().grant.builtin {
+            return Ok(());
+        }
+        match self.node().secret_files().at(self.node().root(), resolved) {
+            Some(mark) if self.is_kept_from_module(&mark) => {
+                Err(self.deny(request, DenialRule::SecretFile { path: mark.path }))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn has_grant_for_secret(&self, path: &[u8]) -> bool {
         self.permissions().grant.files.secrets.iter().any(|pattern| pattern.matches(path))
     }
@@ -479,6 +505,7 @@ impl HostContext {
         let is_edit = matches!(content, FileContent::Inline(_)) && self.has_read_secret;
         let earlier = if is_edit { old().and_then(|old| old.manifest) } else { None };
         mark.manifest = earlier.or_else(|| marks.manifest().map(str::to_owned));
+        mark.foreign_module = self.permissions().foreign_module().map(str::to_owned);
         // An edit of a moved secret leaves it one.
         let moved = if is_edit { self.read_moved_secret } else { None };
         let moved = moved.or(self.restored_moved_secret);

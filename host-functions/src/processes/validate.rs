@@ -3,7 +3,7 @@
 use std::io::Read as _;
 use std::os::unix::ffi::OsStringExt as _;
 
-use host_access::{Access, AssetName, Attributes, NodePath, SecretForm, Sensitivity, join};
+use host_access::{AssetName, Attributes, NodePath, SecretForm, Sensitivity, join};
 use host_base::error::HostCallError;
 use host_base::native::{
     PlannedContent, PlannedKind, PlannedObject, PrivateCopy, ProcessReport, ProcessStatus,
@@ -61,7 +61,10 @@ impl HostContext {
             PlannedKind::File(None) => PlannedKind::File(None),
             PlannedKind::File(Some(content)) => match self.load_content(&content, room) {
                 None => return Ok(None),
-                content => PlannedKind::File(content),
+                content => {
+                    self.planned_files.push(real.clone());
+                    PlannedKind::File(content)
+                }
             },
         };
         Ok(Some(PlannedObject {
@@ -123,10 +126,9 @@ impl HostContext {
                 })
             };
             // A comparison with the secret of another file would confirm a guess.
-            let may_write =
-                self.permissions().effects.iter().any(|effect| effect.permits(Access::Write, key));
+            let is_own_file = self.planned_files.iter().any(|path| path == key);
             if content.is_secret
-                && !(may_write && is_own(&content.bytes))
+                && !(is_own_file && is_own(&content.bytes))
                 && !self.may_read_secret(key)
             {
                 *content = PlannedContent::default();

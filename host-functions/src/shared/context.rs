@@ -94,6 +94,8 @@ pub struct HostContext {
     /// True once a call has failed because the run lacks the value of a slot.
     pub has_missed_secret: Cell<bool>,
     pub(crate) secret_usage: SecretUsage,
+    /// Real paths of the files whose content this resource has planned.
+    pub(crate) planned_files: Vec<Vec<u8>>,
     /// During a refresh, the addresses of the resources whose changes cause it.
     pub(crate) refresh_causes: Option<Vec<String>>,
     /// True once the guest has named the command that rolls its change back.
@@ -160,6 +162,7 @@ impl HostContext {
             has_new_secrets: true,
             has_missed_secret: Cell::new(false),
             secret_usage: SecretUsage::default(),
+            planned_files: Vec::new(),
             refresh_causes: None,
             has_undo_command: false,
             slots_of_undo: None,

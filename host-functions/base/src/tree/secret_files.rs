@@ -50,6 +50,9 @@ pub struct SecretFile {
     /// The manifest that has written the secret. `None` if the file is only declared, or if version 0.3.0 has written it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manifest: Option<String>,
+    /// The foreign module whose own secret this is. `None` once another type has written or declared a secret there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub foreign_module: Option<String>,
 }
 
 /// Function that stores all marks durably.
@@ -135,8 +138,17 @@ impl SecretFiles {
                     .iter()
                     .find(|mark| mark.file.path == file.path && mark.state == MarkState::Secret);
                 let manifest = file.manifest.clone().or_else(|| old?.file.manifest.clone());
+                // Only a write can give the file of another type to a module.
+                let is_declared_again = file.manifest.is_none()
+                    && old.is_some_and(|old| old.file.foreign_module != file.foreign_module);
+                let foreign_module =
+                    if is_declared_again { None } else { file.foreign_module.clone() };
                 let old = if file.widest_mode.is_none() { old } else { None };
-                let file = SecretFile { manifest, ..old.map_or(file, |old| old.file.clone()) };
+                let file = SecretFile {
+                    manifest,
+                    foreign_module,
+                    ..old.map_or(file, |old| old.file.clone())
+                };
                 named.retain(|mark| mark.file.path != file.path);
                 named.push(Mark { file, state: MarkState::Secret });
             }
@@ -317,7 +329,13 @@ impl SecretFile {
     /// Returns the mark of a file that a resource with this limit writes.
     pub fn limited(path: Vec<u8>, limit: Option<&SecretLimit>) -> Self {
         let secrets = limit.iter().flat_map(|limit| limit.paths.keys().cloned()).collect();
-        Self { path, widest_mode: limit.map(|limit| limit.mode), secrets, manifest: None }
+        Self {
+            path,
+            widest_mode: limit.map(|limit| limit.mode),
+            secrets,
+            manifest: None,
+            foreign_module: None,
+        }
     }
 
     /// Returns the value of the file's label.

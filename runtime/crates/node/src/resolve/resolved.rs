@@ -201,7 +201,10 @@ impl ResolvedResource {
             || (is_editor && !self.secrets.is_empty());
         let paths = runtime_policy::secret_paths(self.resource())
             .filter(move |path| has_secret && !path.ends_with(b"/**"));
-        paths.map(|path| SecretFile::limited(path.to_vec(), self.secret_limit.as_deref()))
+        paths.map(|path| SecretFile {
+            foreign_module: (!self.admitted.grant.builtin).then(|| self.id().type_name.to_string()),
+            ..SecretFile::limited(path.to_vec(), self.secret_limit.as_deref())
+        })
     }
 
     pub fn health(&self) -> &[Health] {
