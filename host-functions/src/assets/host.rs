@@ -60,6 +60,7 @@ impl HostContext {
         })?;
         self.has_read_secret = true;
         self.adds_secret = true;
+        self.revealed_slots.insert(slot.to_owned());
         self.trace_secret();
         self.trace_constant();
         Ok(secret

@@ -50,6 +50,9 @@ impl HostContext {
             };
             if let Some(observation) = self.describe(&resolved, &stat, detail)? {
                 object.last_observation.set(LastObservation::from(Some(&stat)));
+                if matches!(observation.digest, Some(ContentName::Asset(AssetName::Secret(_)))) {
+                    self.mark_found_secret(&object.path, &resolved)?;
+                }
                 self.note_exposed_secret(&object.path, &resolved, &observation)?;
                 if detail.removal {
                     let _ = self.find_removable(request, object, true)?;
@@ -191,6 +194,11 @@ impl HostContext {
         self.node().record_file_read(&stat);
         self.authorize_secret_read(request, &resolved, &stat)?;
         let bytes = read_at(&resolved, &file, offset, length.min(MAX_READ_BYTES) as usize)?;
+        let is_content =
+            |slot: &String| self.assets().secret(slot).is_some_and(|value| *value == bytes);
+        if self.revealed_slots.iter().any(is_content) {
+            self.mark_found_secret(&object.path, &resolved)?;
+        }
         // Another resource may have written a secret into the file meanwhile.
         self.authorize_secret_read(request, &resolved, &stat).map(|()| bytes)
     }

@@ -360,6 +360,32 @@ impl HostContext {
         Ok(self.broken_rule_of(limit, future, names_accounts)?.is_none())
     }
 
+    /// Marks a file that has the secret of the resource already, and that no run will write.
+    pub(super) fn mark_found_secret(
+        &self,
+        path: &NodePath,
+        resolved: &ResolvedPath,
+    ) -> Result<(), HostCallError> {
+        let permissions = self.permissions();
+        let is_managed = permissions.grant.builtin
+            && permissions
+                .effects
+                .iter()
+                .any(|effect| effect.permits(Access::Write, path.as_bytes()));
+        let marks = self.node().secret_files();
+        let is_marked = || {
+            marks.at(self.node().root(), resolved).is_some_and(|mark| mark.foreign_module.is_none())
+        };
+        if !is_managed || is_marked() {
+            return Ok(());
+        }
+
+        let mark = SecretFile::limited(path.as_bytes().to_vec(), permissions.secret_limit.as_ref());
+        marks.add([mark]).map_err(|error| {
+            HostCallError::Other(format!("recording that `{path}` holds a secret: {error}"))
+        })
+    }
+
     /// Notes a file that has the resource's secret already, and more readers than policy allows.
     pub(super) fn note_exposed_secret(
         &mut self,

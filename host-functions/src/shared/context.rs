@@ -94,6 +94,8 @@ pub struct HostContext {
     /// True once a call has failed because the run lacks the value of a slot.
     pub has_missed_secret: Cell<bool>,
     pub(crate) secret_usage: SecretUsage,
+    /// Slots whose values a built-in editor has read.
+    pub(crate) revealed_slots: BTreeSet<String>,
     /// Real paths of the files whose content this resource has planned.
     pub(crate) planned_files: Vec<Vec<u8>>,
     /// During a refresh, the addresses of the resources whose changes cause it.
@@ -162,6 +164,7 @@ impl HostContext {
             has_new_secrets: true,
             has_missed_secret: Cell::new(false),
             secret_usage: SecretUsage::default(),
+            revealed_slots: BTreeSet::new(),
             planned_files: Vec::new(),
             refresh_causes: None,
             has_undo_command: false,

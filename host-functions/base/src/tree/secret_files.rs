@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
-use std::os::fd::AsFd as _;
+use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,8 +13,9 @@ use std::sync::{OnceLock, PoisonError, RwLock, RwLockReadGuard};
 use std::{fmt, io};
 
 use host_access::text::escape_bytes;
-use host_access::{SecretLimit, is_beneath, split};
-use rustix::fs::{AtFlags, FileType, Stat};
+use host_access::{SecretLimit, is_beneath, join, split};
+use runtime_machine::mounts::path_of;
+use rustix::fs::{AtFlags, FileType, Mode, OFlags, Stat};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
@@ -172,6 +173,20 @@ impl SecretFiles {
         change(&mut marks);
         let after = marks_to_save(&marks);
         if before != after { self.save.get().map_or(Ok(()), |save| save(&after)) } else { Ok(()) }
+    }
+
+    /// Gives each marked file that no run has written what a write would give it: the label, and a mark on its real path.
+    pub fn label_found(&self, root: &Root) -> io::Result<()> {
+        let marks = marks_to_save(&self.marks());
+        let behind_links = marks.into_iter().filter_map(|mark| {
+            let (directory, name) = split(&mark.path)?;
+            let PathTarget::Opened { fd, path } = open_directory(root, directory).ok()? else {
+                return None;
+            };
+            label_if_missing(&fd, name, &mark)?;
+            (path != directory).then(|| SecretFile { path: join(&path, name), ..mark.clone() })
+        });
+        self.add(behind_links.collect::<Vec<_>>())
     }
 
     /// Returns the marked paths, also those without a file.
@@ -346,6 +361,21 @@ impl SecretFile {
             path_digest(&self.path)
         )
     }
+}
+
+/// Returns `None` unless the entry is a regular file without a label.
+fn label_if_missing(directory: &OwnedFd, name: &[u8], mark: &SecretFile) -> Option<()> {
+    let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let handle = rustix::fs::openat(directory, name, flags, Mode::empty()).ok()?;
+    let is_file = FileType::from_raw_mode(rustix::fs::fstat(&handle).ok()?.st_mode).is_file();
+    if !is_file || Label::Secret.read(handle.as_fd()).is_some() {
+        return None;
+    }
+
+    let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let file = rustix::fs::open(path_of(&handle), flags, Mode::empty()).ok()?;
+    Label::Secret.set(file.as_fd(), mark.label().as_bytes());
+    Some(())
 }
 
 fn path_digest(path: &[u8]) -> String {

@@ -242,6 +242,8 @@ impl Convergence<'_> {
         context: &RunContext,
     ) -> Result<(), NodeError> {
         sensitive_values::store(self.request, &context.node)?;
+        let labelled = context.node.secret_files().label_found(context.node.root());
+        labelled.map_err(runtime_state::undo_logs::failed("write", &self.request.state_dir))?;
 
         let mut exposed = self.exposed_digests.lock().unwrap_or_else(PoisonError::into_inner);
         for (resource, digest) in exposed.drain(..) {
