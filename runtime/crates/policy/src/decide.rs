@@ -336,7 +336,7 @@ impl Policy {
         grant.files = self.file_grant(grant.files, is_open, &rules);
         grant.objects = self.object_grant(is_open, &rules);
         grant.files.mountable = self.mountable_paths(grant.builtin);
-        grant.files.foreign_writers = self.foreign_writers(module.name);
+        grant.files.foreign_writers = self.foreign_writers(module);
         if !grant.builtin {
             grant.objects.rules.retain(|rule| !rule.domain.interface().is_for_builtins());
         }
@@ -373,8 +373,9 @@ impl Policy {
     }
 
     /// Returns the foreign modules besides `own` that may write files. A module with `code` is root anyway.
-    fn foreign_writers(&self, own: &TypeName) -> Vec<ForeignWriter> {
-        let rules = self.modules.iter().filter(|rule| self.is_foreign(rule) && rule.name != *own);
+    fn foreign_writers(&self, own: &ModuleIdentity<'_>) -> Vec<ForeignWriter> {
+        let is_own = |rule: &ModuleRule| own.builtin.is_none() && rule.name == *own.name;
+        let rules = self.modules.iter().filter(|rule| self.is_foreign(rule) && !is_own(rule));
         let writer = |rule: &ModuleRule| ForeignWriter {
             module: rule.name.to_string(),
             write: rule.files.write.iter().flatten().cloned().collect(),
