@@ -34,7 +34,8 @@ impl SecretSources<'_> {
         description: &Description,
         admitted: &AdmittedBundle,
     ) -> Option<ResourceRecord> {
-        if recorded.removal.has_own_configuration {
+        // A role has a shared block of its own.
+        if recorded.removal.has_own_configuration || id.role().is_some() {
             return None;
         }
         let mut current = admitted.catalog.configurations.get(&id.type_name)?.clone();
