@@ -9,7 +9,8 @@ use runtime_engine::{
     canonical_json,
 };
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::description::{CONFIGURATION_BLOCK, Selectors};
+use runtime_model::description::{Attribute, CONFIGURATION_BLOCK, Selectors};
+use runtime_model::desired_state::DesiredState;
 use runtime_model::report::{Action, ReportedPhase, RunMode};
 use runtime_model::secret::{has_slot, slot_of};
 use runtime_state::journal::{JournalError, ResourceRecord};
@@ -43,12 +44,22 @@ pub(super) fn other_object_reason(selectors: &Selectors) -> String {
     format!("another object has the same name{}", proof.unwrap_or_default())
 }
 
-/// Returns true if a type for an API has recorded an object at another server than that of today.
-/// Its id means nothing at the new server, and the secrets of today must not reach the old one.
-pub(super) fn is_at_other_server(resolved: &ResolvedResource, recorded: &ResourceRecord) -> bool {
-    resolved.module().description().server.as_deref().is_some_and(|server| {
-        let [last, desired] = [&recorded.inputs, &resolved.desired].map(CanonicalJson::json);
-        last[CONFIGURATION_BLOCK][server] != desired[CONFIGURATION_BLOCK][server]
+/// Returns true if an identity attribute of the block `configuration`, such as the server, differs from the record, and no rule moves the object.
+/// The record then says nothing about the object of today, and the secrets of today must not reach the old server.
+pub(super) fn is_at_other_place(resolved: &ResolvedResource, recorded: &ResourceRecord) -> bool {
+    let description = resolved.module().description();
+    let mut places =
+        description.attributes_of(Some(CONFIGURATION_BLOCK)).iter().filter(|attribute| {
+            let name = &attribute.name;
+            description.server.as_deref() == Some(name)
+                || (attribute.identity && !description.selectors.configuration.contains(name))
+        });
+    places.any(|Attribute { name, .. }| {
+        let last = DesiredState::read(recorded.inputs.json(), description.has_providers);
+        let desired = resolved.desired.json();
+        last.is_ok_and(|last| {
+            last.desired[CONFIGURATION_BLOCK][name] != desired[CONFIGURATION_BLOCK][name]
+        })
     })
 }
 
@@ -226,7 +237,7 @@ impl ResourceTurn<'_> {
     async fn check_intended(&self, intended: &ResourceRecord) -> Option<InSyncReading> {
         // No record says which credentials that server has had.
         let has_credentials = self.resolved.secrets.iter().any(is_configuration_slot);
-        if is_at_other_server(self.resolved, intended)
+        if is_at_other_place(self.resolved, intended)
             || (has_credentials && self.has_other_location(intended))
         {
             return None;

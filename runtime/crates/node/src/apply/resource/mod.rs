@@ -243,7 +243,7 @@ impl<C: Into<Conclusion>> From<C> for AfterCheck {
 impl<'a> ResourceTurn<'a> {
     fn new(run: &'a Arc<WalkState>, resolved: &'a ResolvedResource, started: Instant) -> Self {
         let recorded = run.rows[resolved.index].record.as_ref();
-        let recorded = recorded.filter(|record| !identity::is_at_other_server(resolved, record));
+        let recorded = recorded.filter(|record| !identity::is_at_other_place(resolved, record));
 
         Self {
             run,
