@@ -12,6 +12,7 @@ use runtime_engine::{
 };
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Claim;
+use runtime_model::description::CONFIGURATION_BLOCK;
 use runtime_model::digest::AssetDigest;
 use runtime_model::ids::ResourceId;
 use runtime_state::journal::ResourceRecord;
@@ -87,26 +88,26 @@ fn compare_if_identified<'c>(
 
 /// Returns the first drift that `compare` finds in an object that `change` has left. `None` if the module cannot tell.
 ///
-/// A replacement under another name leaves two: the new object, and the absence of the old one.
+/// A replacement under another name, or in another place, leaves two: the new object, and the absence of the old one.
 fn first_drift<'c>(
     context: &'c RunContext,
     state_dir: &Path,
     change: &ForeignChange<'c>,
     compare: impl Fn(&ChangedObject<'c>) -> Option<Drift>,
 ) -> Option<Drift> {
-    let mut tested_claims = Vec::new();
+    let mut tested = Vec::new();
     for declared in change.states.iter().rev() {
         let object = ChangedObject::load(context, state_dir, change.resource, declared)?;
-        let claims = &object.validated.footprint.claims;
-        if tested_claims.contains(claims) {
+        let name = (object.location(), object.validated.footprint.claims.clone());
+        if tested.contains(&name) {
             continue;
         }
         match compare(&object)? {
-            Drift::Unchanged => tested_claims.push(claims.clone()),
+            Drift::Unchanged => tested.push(name),
             drift => return Some(drift),
         }
     }
-    (!tested_claims.is_empty()).then_some(Drift::Unchanged)
+    (!tested.is_empty()).then_some(Drift::Unchanged)
 }
 
 /// An object that a run has changed, with the module that has changed it.
@@ -137,6 +138,13 @@ impl<'c> ChangedObject<'c> {
 
     pub(super) fn id(&self) -> &ResourceId {
         &self.id
+    }
+
+    /// Returns the values of the block `configuration` that say where the object is. Its claims may lack them.
+    fn location(&self) -> Vec<Json> {
+        let state = self.desired.json();
+        let moving = &self.admitted.module.description().selectors.configuration;
+        moving.iter().map(|name| state[CONFIGURATION_BLOCK][name].clone()).collect()
     }
 
     /// Compares the object with what the run has left.
