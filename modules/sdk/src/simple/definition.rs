@@ -348,14 +348,24 @@ impl ErasedType {
         let (mut migrated, attributes): (Values, Values) =
             inputs.into_iter().partition(|(name, _)| name == "ensure" || name == CONFIGURATION);
 
-        let attributes = (self.table.migrate)(from_version, attributes.into_iter().collect())
+        // The outputs go along, so that the stable id can get another name.
+        let mut outputs: Values =
+            recorded.outputs.as_deref().map(json::parse).transpose()?.unwrap_or_default();
+        let values = outputs.clone().into_iter().chain(attributes).collect();
+        let attributes = (self.table.migrate)(from_version, values)
             .map_err(|error| DefinitionError::Unsupported(error.message().to_owned()))?;
         let Value::Object(attributes) = attributes else {
             return Err(DefinitionError::Other("`migrate` must return an object".to_owned()));
         };
 
-        migrated.extend(attributes.into_iter().filter(|(_, value)| !value.is_null()));
-        Ok(RecordedState { inputs: json::canonical(&migrated)?, ..recorded })
+        let has_field = |role, name: &str| self.fields_in(role).any(|field| field.name() == name);
+        for (name, value) in attributes.into_iter().filter(|(_, value)| !value.is_null()) {
+            let was_output = outputs.contains_key(&name) && !has_field(FieldRole::Attribute, &name);
+            let is_output = was_output || has_field(FieldRole::Output, &name);
+            if is_output { &mut outputs } else { &mut migrated }.insert(name, value);
+        }
+        let outputs = recorded.outputs.map(|_| json::canonical(&outputs)).transpose()?;
+        Ok(RecordedState { inputs: json::canonical(&migrated)?, outputs })
     }
 }
 
