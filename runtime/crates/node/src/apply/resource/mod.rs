@@ -549,7 +549,11 @@ impl<'a> ResourceTurn<'a> {
         self.report.incomplete_preview = None;
         self.report.drift = false;
 
-        self.outputs.clone_from(&reading.outputs);
+        // Other resources must not follow the id of a stranger's object.
+        self.outputs = match self.recorded() {
+            Some(recorded) if self.is_displaced() => recorded.outputs.clone(),
+            _ => reading.outputs.clone(),
+        };
         self.warn_of_foreign_object();
         self.warn_of_earlier_command();
         self.note_dropped_access();
