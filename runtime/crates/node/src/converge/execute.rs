@@ -11,7 +11,9 @@ use host_base::assets::AssetSource;
 use host_functions::Node;
 use runtime_model::catalog::Catalog;
 use runtime_model::ids::{ResourceId, RunId};
-use runtime_model::report::{Outcome, REPORT_VERSION, Report, ResourceReport, RunMode};
+use runtime_model::report::{
+    Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity,
+};
 use runtime_model::saved_plan::Premises;
 use runtime_model::selection::Exclusion;
 use runtime_state::journal::{Journal, JournalHandle};
@@ -44,6 +46,7 @@ impl Convergence<'_> {
     ) -> Result<Report, NodeError> {
         let request = self.request;
         known_health::add_to_rows(request, &self.admitted.catalog, &mut prepared.joined.rows);
+        self.notes.extend(server_warnings(&self.admitted));
         let (mut resources, premises) = self.walk(context, prepared, None)?;
 
         if request.walk.checks_other_manifests {
@@ -344,4 +347,19 @@ fn firewall_declarations(resolved: &ResolvedCatalog) -> Vec<String> {
         (has_table && resource.admitted().grant.builtin).then(|| resource.desired.text().to_owned())
     };
     resolved.resources.iter().filter_map(declaration).collect()
+}
+
+/// Names each foreign module whose check may tell a server anything.
+fn server_warnings(admitted: &AdmittedBundle) -> impl Iterator<Item = Note> {
+    let modules = admitted.modules.iter().filter(|(name, module)| {
+        !module.grant.builtin
+            && runtime_policy::can_change_server_in_plan(&module.grant)
+            && admitted.catalog.resources.iter().any(|resource| resource.id.type_name == **name)
+    });
+    modules.map(|(name, _)| Note {
+        kind: None,
+        severity: Severity::Warning,
+        message: format!("the module `{name}` can change its server in a plan"),
+        hint: None,
+    })
 }

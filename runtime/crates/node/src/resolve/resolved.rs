@@ -230,12 +230,6 @@ impl ResolvedResource {
         Permissions { provider, secret_limit: self.secret_limit.as_deref().cloned(), ..permissions }
     }
 
-    /// Returns true if its module is not built in, and may tell a server anything during a check.
-    pub fn can_change_server_in_plan(&self) -> bool {
-        !self.admitted.grant.builtin
-            && runtime_policy::can_change_server_in_plan(&self.admitted.grant)
-    }
-
     /// Returns true if policy names accounts that may own the resource's secret. No trace has their
     /// lookup.
     pub fn limits_secret_to_accounts(&self) -> bool {

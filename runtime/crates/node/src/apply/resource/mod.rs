@@ -31,7 +31,7 @@ use runtime_engine::{
     Attempt, AttemptError, CheckResult, GuestCallError, GuestChange, InSyncReading,
     LifecycleContext, RequiredChanges, ValidationCommand,
 };
-use runtime_model::catalog::{Claim, REST_QUALIFIER, Resource};
+use runtime_model::catalog::{Claim, REST_QUALIFIER};
 use runtime_model::key::Key;
 use runtime_model::report::{
     Action, Change, LogEntry, Outcome, ReportedPhase, ResourceReport, RunMode,
@@ -279,7 +279,6 @@ impl<'a> ResourceTurn<'a> {
             return Ok(self.check_refusal(why.clone(), None).into());
         }
 
-        self.warn_of_servers();
         self.warn_of_late_secret();
         self.recover_record().await?;
         if let Some(ending) = self.ending_if_object_stays().await {
@@ -417,21 +416,6 @@ impl<'a> ResourceTurn<'a> {
         if self.report.action == Action::Unchanged {
             self.report.action = Action::Update;
             self.report_planned_refresh(false);
-        }
-    }
-
-    /// Says in a plan, at the first resource of a foreign type, that the host cannot keep its check
-    /// from changing a server.
-    fn warn_of_servers(&mut self) {
-        let resolved = self.resolved;
-        let id = self.resolved.id();
-        let is_earlier = |other: &Resource| other.id.type_name == id.type_name && other.id < *id;
-        if self.run.mode == RunMode::Noop
-            && resolved.can_change_server_in_plan()
-            && !resolved.other_resources().any(is_earlier)
-        {
-            let name = &id.type_name;
-            self.warn(format!("the module `{name}` can change its server in a plan"));
         }
     }
 
