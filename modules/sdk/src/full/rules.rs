@@ -90,8 +90,8 @@ impl Rules {
     }
 
     /// Names the output with the id of the object. An object keeps its id, and no other object ever
-    /// gets it, even under the same name. The host then never replaces or deletes an object that
-    /// somebody else has put in its place. A type that is not simple must then implement
+    /// gets it, even under the same name. The host then never replaces or deletes an object with
+    /// another id than the recorded one. A type that is not simple must then implement
     /// [`ResourceType::read`](crate::ResourceType::read).
     pub fn stable_id(mut self, output: &str) -> Self {
         self.stable_id = Some(output.into());

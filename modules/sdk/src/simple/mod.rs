@@ -171,7 +171,7 @@ pub trait Simple: Resource {
         Rules::new()
     }
 
-    /// Converts the attributes that a run has recorded under an older [`VERSION`](Self::VERSION).
+    /// Converts the attributes and outputs that a run has recorded under an older [`VERSION`](Self::VERSION).
     /// They are a JSON object. Pure: no host calls.
     fn migrate(from_version: u32, _attributes: Value) -> Result<Value> {
         let name = Self::TYPE;
