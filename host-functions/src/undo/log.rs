@@ -481,11 +481,25 @@ impl ChangedObject {
 
     /// Adds the content from a later state, if only attributes had changed until then.
     fn merge_later_state(&mut self, later: ObjectState) {
-        self.after = None;
-        if self.before.extent() == Extent::Attributes
-            && let (ObjectState::Path(before), ObjectState::Path(later)) = (&mut self.before, later)
-        {
+        let is_settled = self.after.take().is_some();
+        if self.before.extent() != Extent::Attributes {
+            return;
+        }
+        let (ObjectState::Path(before), ObjectState::Path(later)) = (&mut self.before, later)
+        else {
+            return;
+        };
+
+        // Somebody may have moved another file here, whose content must not get the earlier owner and mode.
+        let is_same_file = before.identity == later.identity
+            && (before.born == later.born || !is_settled)
+            && before.moved_secret_mode == later.moved_secret_mode
+            && (before.secret.is_some() || later.secret.is_none());
+        if is_same_file {
             before.kind = later.kind;
+            before.parents = later.parents;
+        } else {
+            *before = later;
         }
     }
 }
