@@ -94,6 +94,13 @@ impl PathState {
         self.mode & SET_ID_BITS != 0 || self.has_capabilities()
     }
 
+    /// Returns true if the `present` file lacks set-ID bits or capabilities of this state. It must not get them back,
+    /// because a user may have mapped it meanwhile, and a write through a map clears neither.
+    fn adds_privilege_to(&self, present: &Self) -> bool {
+        self.mode & !present.mode & SET_ID_BITS != 0
+            || (self.has_capabilities() && !present.has_capabilities())
+    }
+
     /// Returns the copy of the file's content in the directory of a log, if there is one.
     pub(crate) fn copy_in(&self, log: &Path) -> Option<PathBuf> {
         let PathKind::File(Some(digest)) = &self.kind else { return None };
@@ -246,6 +253,7 @@ impl HostContext {
             if present.owner == state.owner
                 && present.mode & 0o022 == 0
                 && present.kind == state.kind
+                && !state.adds_privilege_to(&present)
             {
                 copy = None;
             } else {
@@ -296,11 +304,7 @@ impl HostContext {
                     return Err(replaced(&resolved));
                 }
 
-                // A write through a memory map clears neither set-ID bits nor capabilities.
-                let regains_privilege = state.mode & !present.mode & SET_ID_BITS != 0
-                    || (state.has_capabilities() && !present.has_capabilities());
-                if regains_privilege && kind == Some(FileKind::File) && state.copy_in(log).is_none()
-                {
+                if state.adds_privilege_to(&present) && kind == Some(FileKind::File) {
                     return Err(HostCallError::UnsafePath(format!(
                         "there is no copy of `{}`, and a user may hold it open, so it gets no set-ID bits or capabilities back; install it again",
                         resolved.display_path
