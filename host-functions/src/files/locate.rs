@@ -198,9 +198,6 @@ impl HostContext {
             self.refuse_secret_of_other(request, &resolved)?;
         }
         if request.operation.changes() {
-            if let Some(stat) = &stat {
-                self.refuse_change_of_open_secret(request, &resolved, stat)?;
-            }
             self.mark_change();
         }
         Ok(PathLookup::Resolved(resolved, stat))

@@ -427,13 +427,29 @@ fn check_parents(resolved: &ResolvedPath, earlier: &PathState) -> Result<(), Hos
     let is_replaced = |(present, earlier): (&ParentState, &ParentState)| {
         present.identity != earlier.identity && present.access != earlier.access
     };
-    if parents_of(resolved)?.iter().zip(&earlier.parents).any(is_replaced) {
-        let path = &resolved.display_path;
-        return Err(HostCallError::UnsafePath(format!(
-            "somebody has replaced a directory above `{path}`"
-        )));
+    let present = parents_of(resolved)?;
+    let parents = || present.iter().zip(&earlier.parents);
+    let depends_on_parents = earlier.secret.is_some() && earlier.mode & 0o044 != 0;
+
+    let path = &resolved.display_path;
+    if parents().any(is_replaced) {
+        Err(HostCallError::UnsafePath(format!("somebody has replaced a directory above `{path}`")))
+    } else if depends_on_parents && parents().any(is_opened) {
+        Err(HostCallError::UnsafePath(format!(
+            "somebody has opened a directory that protected the secret in `{path}`; close it, and undo again"
+        )))
+    } else {
+        Ok(())
     }
-    Ok(())
+}
+
+/// Returns true if a directory that was closed to other users may let more of them in now.
+fn is_opened((present, earlier): (&ParentState, &ParentState)) -> bool {
+    let (owner, group, mode, list) = &present.access;
+    let (earlier_owner, earlier_group, earlier_mode, earlier_list) = &earlier.access;
+    earlier_mode & 0o001 == 0
+        && (mode & !earlier_mode & 0o011 != 0
+            || (owner, group, list) != (earlier_owner, earlier_group, earlier_list))
 }
 
 /// Gives an open object the extended attributes of `state`, and then the mode, which they can change.

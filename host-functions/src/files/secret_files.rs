@@ -80,25 +80,6 @@ impl HostContext {
         })
     }
 
-    /// Fails if a foreign module would change a secret that only its directory protects. Without the file, the module could
-    /// open that directory, and have a rollback put the secret back.
-    pub(super) fn refuse_change_of_open_secret(
-        &mut self,
-        request: &AccessRequest,
-        resolved: &ResolvedPath,
-        stat: &Stat,
-    ) -> Result<(), HostCallError> {
-        if stat.st_mode & 0o044 == 0 || self.permissions().grant.builtin {
-            return Ok(());
-        }
-        match self.node().secret_files().at(self.node().root(), resolved) {
-            Some(mark) if self.is_kept_from_module(&mark) => {
-                Err(self.deny(request, DenialRule::SecretFile { path: mark.path }))
-            }
-            _ => Ok(()),
-        }
-    }
-
     fn has_grant_for_secret(&self, path: &[u8]) -> bool {
         self.permissions().grant.files.secrets.iter().any(|pattern| pattern.matches(path))
     }
