@@ -107,9 +107,9 @@ impl HostContext {
         links: &mut HardLinks,
     ) -> Result<(), HostCallError> {
         self.check_deadline()?;
-        // The program finds the mounts inside its directory read-only.
+        // A mount is read-only for the program, which could still move it, or open the directories above it.
         if depth > 0 && entry.is_mount_point() {
-            return Ok(());
+            return Err(refusal(path, "is a mount; choose a directory without mounts"));
         }
         let Some(stat) = entry.stat()? else { return Ok(()) };
         if self.permissions().grant.files.deny.iter().any(|pattern| pattern.matches(path)) {
