@@ -127,15 +127,19 @@ impl ResourceTurn<'_> {
         context: &LifecycleContext,
     ) -> Result<Converged, FailureVerdict> {
         let applied = attempt.apply(context).await;
-        let outcome = self.answer_of(ReportedPhase::Apply, applied, attempt)?;
+        let outcome = self.answer_of(ReportedPhase::Apply, applied, attempt).and_then(|outcome| {
+            self.check_id(outcome.outputs.as_ref())
+                .map_err(|error| self.failed_call(ReportedPhase::Apply, error.into(), attempt))?;
+            Ok(outcome)
+        });
 
-        // An object with another id is somebody else's, so no undo may take it for the changed one.
-        self.check_id(outcome.outputs.as_ref())
-            .map_err(|error| self.failed_call(ReportedPhase::Apply, error.into(), attempt))?;
-
-        // An undo must know the id of the object, also if the verification fails.
-        let id = outcome.outputs.as_ref().and_then(|outputs| self.stable_id_in(outputs));
-        self.record_left_object(attempt, id, Some(UNVERIFIED.to_owned()));
+        // The steps of the undo may be on record already, so it must compare the object even after a failure.
+        let outputs = outcome.as_ref().ok().and_then(|outcome| outcome.outputs.as_ref());
+        let id = outputs.and_then(|outputs| self.stable_id_in(outputs)).map(str::to_owned);
+        let id = id.as_deref();
+        let is_deletion = self.report.action == Action::Delete;
+        self.record_left_object(attempt, id, (!is_deletion).then(|| UNVERIFIED.to_owned()));
+        let outcome = outcome?;
 
         let verified = attempt.verify(context).await;
         let observed = match self.answer_of(ReportedPhase::Verify, verified, attempt)? {
