@@ -253,6 +253,8 @@ impl ResourceTurn<'_> {
                 .attempt()
                 .await
                 .ok()?;
+        // Whoever has created the object has chosen its secrets.
+        attempt.host().has_new_secrets = true;
         let desired = self.with_current_credentials(self.recorded_desired_state(intended));
         match attempt.check(&desired, &self.check_context()).await {
             Ok(CheckResult::InSync(reading)) => Some(reading),

@@ -43,6 +43,7 @@ use serde_json::Value as Json;
 pub(super) use trace::repeated_check;
 
 use self::decide::{Answer, Conclusion, Doubts, Found, Next};
+use self::identity::RecordedObject;
 use super::run::WalkState;
 use super::verdict::FailureVerdict;
 use super::{denials, group, health, verdict};
@@ -424,8 +425,10 @@ impl<'a> ResourceTurn<'a> {
         let mut host = self.run.host(self.resolved, self.started);
         if !self.resolved.secrets.is_empty() {
             let fingerprint = self.run.fingerprints.of(self.resolved);
-            host.has_new_secrets =
-                self.recorded().is_none_or(|last| !last.converged || last.secrets != fingerprint);
+            // The record of another object, or of an absence, says nothing about the secrets of this one.
+            host.has_new_secrets = self.recorded().is_none_or(|last| {
+                !last.converged || last.secrets != fingerprint || !self.names_object_of(last)
+            });
         }
         if let Some(group) = &self.group {
             host.set_control_group(group.clone());
@@ -446,6 +449,9 @@ impl<'a> ResourceTurn<'a> {
             Ok(object) => object,
             Err(verdict) => return Ok(verdict.into()),
         };
+        if matches!(object, RecordedObject::Gone | RecordedObject::Other) {
+            attempt.host().has_new_secrets = true;
+        }
 
         let context = LifecycleContext {
             prior: self.prior(),
