@@ -572,6 +572,8 @@ impl Planner<'_> {
             );
         }
 
+        let of_foreign_type = (!module.grant.builtin).then(|| secrets::for_address(recorded, id));
+        let recorded = of_foreign_type.as_ref().unwrap_or(recorded);
         let description = module.module.description();
         let configured =
             self.secrets.with_kept_credentials(id, recorded, description, self.admitted);

@@ -13,7 +13,7 @@ use runtime_state::FingerprintKey;
 use runtime_state::journal::{ResourceRecord, SecretOrigin};
 
 use crate::admission::{AdmittedBundle, AdmittedModule};
-use crate::resolve::RunSecrets;
+use crate::resolve::{RunSecrets, own_slot, with_own_slots};
 
 /// The places in which a run can look for a secret.
 #[derive(Clone, Copy)]
@@ -120,6 +120,16 @@ impl SecretSources<'_> {
     fn matches(&self, value: &SecretValue, fingerprint: &str) -> bool {
         self.key.is_some_and(|key| key.fingerprint_of_value(Some(value.clone())) == fingerprint)
     }
+}
+
+/// Returns the record with the slots of `id`, which for an old object is not the address that has recorded it.
+pub(super) fn for_address(recorded: &ResourceRecord, id: &ResourceId) -> ResourceRecord {
+    let mut record = recorded.clone();
+    record.inputs = with_own_slots(record.inputs, id);
+    let origins = record.removal.secret_origins.into_iter();
+    record.removal.secret_origins =
+        origins.filter_map(|(slot, origin)| Some((own_slot(&slot, id)?, origin))).collect();
+    record
 }
 
 /// Returns `deletion` without the effects of its other secrets, which other rules of the policy allow.

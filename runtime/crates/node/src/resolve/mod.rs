@@ -39,7 +39,7 @@ pub use outputs::{AvailableOutputs, RunOutputs};
 pub use provider::ResolvedProvider;
 pub use removal::{
     ListedPart, TypeModules, attribute_with_parts, denial, drop_exclusions, is_configuration_slot,
-    last_refresh, listed_parts, removal,
+    last_refresh, listed_parts, own_slot, removal, with_own_slots,
 };
 pub use resolved::ResolvedResource;
 use resource::ResolveFailure;

@@ -14,7 +14,7 @@ use runtime_model::catalog::{
 use runtime_model::description::CONFIGURATION_BLOCK;
 use runtime_model::desired_state::DesiredState;
 use runtime_model::ids::{ProviderName, ResourceId, SecretSlot};
-use runtime_model::secret::slot_of;
+use runtime_model::secret::{placeholder, slot_of};
 use runtime_state::journal::ResourceRecord;
 use serde_json::Value as Json;
 
@@ -273,23 +273,42 @@ impl ResolvedResource {
         }
 
         // A resource can use only its own slots.
-        let mut text = current.to_string();
         for slot in &sibling.secrets {
-            let (_, attribute) = slot.as_str().split_once('/')?;
             if is_configuration_slot(slot) {
-                let copy = format!("{}/{attribute}", self.id().slot_path());
-                secrets.copy((sibling.id(), slot), (self.id(), copy.parse().ok()?));
-                text = text.replace(slot.as_str(), &copy);
+                secrets.copy((sibling.id(), slot), (self.id(), own_slot(slot, self.id())?));
             }
         }
 
-        let desired = with_credentials(own, &serde_json::from_str(&text).ok()?, description);
+        let current = with_own_slots(canonical_json(&current).ok()?, self.id());
+        let desired = with_credentials(own, &current.json(), description);
         let semantics = self.admitted().validate(&desired).ok()?.semantics;
         let state = CatalogState::Compiled { desired: canonical_json(&desired).ok()?, semantics };
         let mut configured = self.with_resource(Resource { state, ..self.resource().clone() });
         configured.secret_limit = secrets.limit(self.id(), &configured.secrets).map(Box::new);
         Some(configured)
     }
+}
+
+/// Returns the slot that the resource `id` has for the same attribute.
+pub fn own_slot(slot: &SecretSlot, id: &ResourceId) -> Option<SecretSlot> {
+    let (_, attribute) = slot.as_str().split_once('/')?;
+    format!("{}/{attribute}", id.slot_path()).parse().ok()
+}
+
+/// Returns a recorded state with the slots of `id`. A renamed resource and an old object have those of their former address,
+/// which they may not use.
+pub fn with_own_slots(state: CanonicalJson, id: &ResourceId) -> CanonicalJson {
+    fn rename(value: &mut Json, id: &ResourceId) {
+        if let Ok(Some(slot)) = slot_of(value) {
+            *value = placeholder(&own_slot(&slot, id).unwrap_or(slot));
+        } else if let Json::Object(members) = value {
+            members.values_mut().for_each(|member| rename(member, id));
+        }
+    }
+
+    let mut renamed = state.json();
+    rename(&mut renamed, id);
+    canonical_json(&renamed).unwrap_or(state)
 }
 
 /// Returns true for a slot in the block `configuration`.

@@ -12,14 +12,13 @@ use runtime_model::canonical::CanonicalJson;
 use runtime_model::description::{Attribute, CONFIGURATION_BLOCK, Selectors};
 use runtime_model::desired_state::DesiredState;
 use runtime_model::report::{Action, ReportedPhase, RunMode};
-use runtime_model::secret::{has_slot, slot_of};
 use runtime_state::journal::{JournalError, ResourceRecord};
 use serde_json::Value as Json;
 
 use super::ResourceTurn;
 use crate::apply::verdict;
 use crate::apply::verdict::{AttemptActivity, FailureVerdict};
-use crate::resolve::{ResolvedResource, is_configuration_slot};
+use crate::resolve::{ResolvedResource, is_configuration_slot, with_own_slots};
 
 /// The object that a record describes, as it is now.
 pub(super) enum RecordedObject {
@@ -292,16 +291,9 @@ impl ResourceTurn<'_> {
     pub(super) fn with_current_credentials(&self, recorded: CanonicalJson) -> CanonicalJson {
         let desired = self.resolved.desired.json();
         let description = self.resolved.module().description();
-        let mut state =
-            with_credentials(recorded.json(), &desired[CONFIGURATION_BLOCK], description);
+        let state = with_credentials(recorded.json(), &desired[CONFIGURATION_BLOCK], description);
 
-        // The slots of a renamed resource have its former address.
-        for (name, value) in state.as_object_mut().into_iter().flatten() {
-            if slot_of(value).is_ok_and(|slot| slot.is_some()) && has_slot(&desired[name]) {
-                value.clone_from(&desired[name]);
-            }
-        }
-        canonical_json(&state).unwrap_or(recorded)
+        canonical_json(&state).map_or(recorded, |state| with_own_slots(state, self.resolved.id()))
     }
 
     /// Returns the record, if it describes the object that the resource names now.
