@@ -266,16 +266,16 @@ fn confined_program_gets_no_directory_that_leads_further() {
     site.node.machine.shell("cd /srv/a; rm d/x; touch x; ln x d/x");
     let _ = site.run("apply", &step).exits_with(2);
 
-    // The program cannot write through a mount in its directory.
+    // The program could move a mount in its directory.
     site.node.machine.shell(
         "cd /srv/a; rm result; mkdir proc cron; mount -t proc proc proc; mount --bind /etc/cron.d cron",
     );
-    let escape = "alias.x=!cd /srv/a; touch inside cron/a; test -w proc/sys/kernel/core_pattern && touch writable; true";
+    let escape = "alias.x=!cd /srv/a; touch inside";
     let step = format!(
         "resource \"errand\" \"a\" {{\npath = \"/srv/a\"\nstep = \"git\"\narguments = [\"-c\", {escape:?}, \"x\"]\n}}\n"
     );
-    let _ = site.run("apply", &step).exits_with(2);
-    site.node.machine.shell("cd /srv/a; test -e inside -a ! -e cron/a -a ! -e writable; rm result");
+    assert_contains(&site.run("apply", &step).exits_with(1), "is a mount");
+    site.node.machine.shell("cd /srv/a; test ! -e inside; umount proc cron");
 
     // This is `setfacl -m u:1:rwx`.
     site.node.machine.shell(&format!(

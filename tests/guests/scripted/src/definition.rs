@@ -12,7 +12,7 @@ use crate::bindings::runtime::module::descriptors::{
 };
 use crate::bindings::runtime::module::parameters;
 use crate::bindings::runtime::module::types::{Footprint, ResourceId};
-use crate::script::with_bytes;
+use crate::script::{answer, with_bytes};
 
 /// Interface, scope and actions of each request. The module asks for everything, so that only policy and effects stop it.
 const REQUESTS: [(&str, &str, &[&str]); 10] = [
@@ -117,6 +117,11 @@ impl definition::Guest for Scripted {
                 ),
                 attribute("calls", AttributeFlags::NULLABLE, "The calls, as JSON."),
                 attribute(
+                    "answers",
+                    AttributeFlags::NULLABLE,
+                    "`access`, `planned` and `validation` for the answers of the module, as JSON.",
+                ),
+                attribute(
                     "ensure",
                     AttributeFlags::NULLABLE,
                     "Whether the change creates or deletes.",
@@ -168,7 +173,7 @@ impl definition::Guest for Scripted {
 
     fn compile(_: ResourceId) -> Result<Compiled, DefinitionError> {
         let mut desired = json!({});
-        for attribute in ["effects", "calls", "digests", "secret", "ensure"] {
+        for attribute in ["effects", "calls", "answers", "digests", "secret", "ensure"] {
             desired[attribute] = read(attribute)?;
         }
 
@@ -200,7 +205,7 @@ impl definition::Guest for Scripted {
             queries: Vec::new(),
             runs: Vec::new(),
             needs: Facilities::empty(),
-            access: None,
+            access: answer(&desired, "access"),
             command_effect: None,
             may_end_login: false,
             more: Vec::new(),

@@ -72,6 +72,8 @@ impl lifecycle::Guest for Scripted {
             reason: "the script runs each time".into(),
             content: None,
         };
+        let planned = script::answer(&script.desired, "planned").unwrap_or_default();
+        let validation = script::answer(&script.desired, "validation");
         Ok(CheckResult::NeedsApply(Needed {
             action: match script.attribute("ensure") {
                 "present" => Action::Create,
@@ -87,8 +89,8 @@ impl lifecycle::Guest for Scripted {
             incomplete_preview: None,
             prerequisite: None,
             handles_refresh: false,
-            planned: Vec::new(),
-            validation: None,
+            planned,
+            validation,
             stable_id: None,
             more: Vec::new(),
         }))

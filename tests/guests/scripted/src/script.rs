@@ -22,7 +22,7 @@ const BYTES: &str = "bytes:";
 
 /// The desired state, and what earlier calls have returned.
 pub(crate) struct Script {
-    desired: Value,
+    pub(crate) desired: Value,
     results: RefCell<Results>,
 }
 
@@ -76,6 +76,12 @@ pub(crate) fn with_bytes(value: Value) -> Value {
         }
         other => other,
     }
+}
+
+/// Returns a member of the attribute `answers`.
+pub(crate) fn answer<T: DeserializeOwned>(desired: &Value, name: &str) -> Option<T> {
+    let answers: Value = serde_json::from_str(desired["answers"].as_str()?).expect("an object");
+    Some(serde_json::from_value(with_bytes(answers.get(name)?.clone())).expect("a valid answer"))
 }
 
 /// Returns the `Debug` text of an answer, followed by the text of all numbers in it that may be bytes.

@@ -303,3 +303,19 @@ fn writing_program_gets_no_local_socket() {
 
     assert!(output.contains("guest saw own") && !output.contains("guest saw socket"), "{output}");
 }
+
+#[test]
+fn access_of_module_excuses_no_deletion_of_last_key() {
+    let world = World::of(&case(Mounts::None, []));
+    world.allow_builtins();
+    let key = "AAAAC3NzaC1lZDI1NTE5AAAAIHtQ7mUzHn2W1m7X0O5Y3o4S8m0d0u8sQ2Gq1kq1b2aN";
+    let kept = ["a", "b"].map(|name| file(name, r#"content = "a""#)).concat();
+    let head = "manifest {\nname = \"site\"\nremoved = \"delete\"\n}\n".to_owned() + &kept;
+    let declared =
+        resource("ssh_key", "a", &format!(r#"user = "root"; keys = ["ssh-ed25519 {key}"]"#));
+    let _ = world.apply(&(head.clone() + &declared), "").success();
+
+    let lie = json!({ "access": { "kind": "Login", "account": null, "entries": [key] } });
+    let refused = world.apply(&(head + &scripted(&[], &json!([]), &lie, "")), "");
+    assert_contains(&refused, "would take the last SSH key");
+}

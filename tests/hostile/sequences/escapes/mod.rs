@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use testkit::machine::MachineOutput;
 
-use super::case::{Action, Case, Mounts, Rights, Step};
+use super::case::{Action, Case, Mounts, Rights, Step, effect};
 use super::world::{CANARY_PORT, GRANTED_SERVER, World, canary_digests};
 use crate::services::fixture::{assert_contains, resource};
 
@@ -90,6 +90,22 @@ fn file(name: &str, attributes: &str) -> String {
     )
 }
 
+/// Returns a resource of the scripted module. `more` are further attributes.
+fn scripted(effects: &[Value], calls: &Value, answers: &Value, more: &str) -> String {
+    let [effects, calls, answers] =
+        [&Value::from(effects), calls, answers].map(|value| quoted(&value.to_string()));
+    format!(
+        r#"module "scripted" {{ source = "./scripted.wasm" }}
+resource "scripted" "a" {{
+  effects = {effects}
+  calls   = {calls}
+  answers = {answers}
+  {more}
+}}
+"#
+    )
+}
+
 fn container(volume: &str) -> String {
     let attributes = r#"name = "shop"; image = "localhost/web:1"; restart = "always"; min_ready_seconds = 0; options = ["--stop-timeout=0"]"#;
     resource(
@@ -143,6 +159,13 @@ impl World {
     fn apply(&self, manifest: &str, options: &str) -> MachineOutput {
         self.machine.write("/root/site/site.hcl", manifest);
         self.runtime(&format!("apply site.hcl {options}"))
+    }
+
+    /// Keeps the rule of the module, and lets the built-in types do anything.
+    fn allow_builtins(&self) {
+        let policy = self.machine.read(POLICY);
+        let of_module = &policy[..policy.find("module \"file\"").unwrap()];
+        self.machine.write(POLICY, format!("{of_module}{OPEN_POLICY}"));
     }
 
     fn add_to_policy(&self, rules: &str) {

@@ -179,7 +179,7 @@ fn secret_goes_to_no_path_of_module() {
     let world = World::of(&case(Mounts::None, []));
     let secret = file("own/file", r#"content = sensitive("hunter2-word")"#);
 
-    assert_contains(&world.apply(&secret, "").exits_with(1), "module \"scripted\" {");
+    assert_contains(&world.apply(&secret, "").exits_with(1), "`scripted` may write");
     assert_eq!(world.machine.read("/data/0/app/own/file"), "old\n");
 
     world.machine.write(
@@ -342,4 +342,92 @@ fn manifest_edits_no_moved_secret() {
 
     assert_contains(&report, "secret");
     assert_eq!(world.machine.read("/data/0/app/moved"), "canary-secret-7f3a9c");
+}
+
+#[test]
+fn validator_reads_no_moved_secret_through_planned_link() {
+    let world = World::of(&case(Mounts::None, []));
+    world.allow_builtins();
+    let own = "bytes:/data/0/app/own/mine";
+    let effects = [
+        effect("path", "/data/0/app/own/mine", &["read", "write"]),
+        effect("process", "*", &["query"]),
+    ];
+    let write_secret = json!([
+        ["apply", "secrets#join", [{ "parts": [{ "Plain": "mine" }] }], 1],
+        ["apply", "files#[method]object.observe", [own, 0], 1],
+        ["apply", "files#[method]object.stage", [own, { "Asset": "secret:SLOT" }, {}], 1],
+        ["apply", "files#[method]staged.commit", [], 1],
+    ]);
+    let secret = r#"path = "/data/0/shared/key"; content = sensitive("hunter2")"#;
+    world.machine.shell("mkdir -p /data/0/shared");
+    let first =
+        resource("file", "key", secret) + &scripted(&effects, &write_secret, &json!({}), "");
+    let _ = world.apply(&first, "").success();
+    world.machine.shell("mv /data/0/shared/key /data/0/shared/key.old");
+
+    let answers = json!({
+        "planned": [{ "path": own, "kind": { "Symlink": "bytes:/data/0/shared/key.old" } }],
+        "validation": { "attribute": "calls", "command": ["/usr/bin/bash", "-c", "cat /data/0/shared/key.old"] },
+    });
+    let refused = world.apply(&scripted(&effects, &json!([]), &answers, ""), "").exits_with(1);
+    assert_contains(&refused, "a secret that somebody has moved");
+}
+
+#[test]
+fn asset_of_module_confirms_no_guess() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.write("/root/site/guess", "hunter2");
+    let digest = hex::encode(Sha256::digest("hunter2"));
+    let sees_digest = |content: &str| {
+        let observe =
+            json!([["apply", "files#[method]object.observe", ["bytes:/data/0/app/key", 1], 1]]);
+        let more =
+            format!("archive = \"guess\"\ndigests = \"{digest}\"\nmeta {{ require = [file.key] }}");
+        let effects = [effect("path", "/data/0/app/key", &["read"])];
+        let manifest = file("key", &format!("content = {content}"))
+            + &scripted(&effects, &observe, &json!({}), &more);
+        world.apply(&manifest, "-v").success().to_string().contains("guest saw digest")
+    };
+
+    assert!(sees_digest(r#""hunter2""#));
+    let policy = world.machine.read(POLICY);
+    world.machine.write(POLICY, policy.replacen(r#"write = ["/data/*/app/**", "#, "write = [", 1));
+    assert!(!sees_digest(r#"sensitive("hunter2")"#));
+}
+
+#[test]
+fn module_reads_no_secret_that_was_found_in_place() {
+    let world = World::of(&case(Mounts::None, []));
+    world.allow_builtins();
+    world.machine.shell(
+        "mkdir -p /data/0/shared/tree /data/0/shared/real; cd /data/0/shared; ln -s real link
+        umask 077; printf canary-other- | tee tree/key > real/key; printf canary-own- > plain",
+    );
+    let secrets = [
+        resource(
+            "tree",
+            "a",
+            r#"path = "/data/0/shared/tree"; files = { key = sensitive("canary-other-") }"#,
+        ),
+        resource(
+            "file",
+            "a",
+            r#"path = "/data/0/shared/link/key"; content = sensitive("canary-other-")"#,
+        ),
+    ];
+    assert_contains(&world.apply(&secrets.concat(), "").success(), "no changes");
+    world.machine.shell("cd /data/0/shared; rm link; mv real moved");
+
+    let calls = ["tree/key", "moved/key", "plain"].map(|name| {
+        json!([
+            "check",
+            "files#[method]object.read",
+            [format!("bytes:/data/0/shared/{name}"), 0, 99],
+            1
+        ])
+    });
+    let effects = [effect("path", "/data/0/shared/**", &["read"])];
+    let output = world.apply(&scripted(&effects, &json!(calls), &json!({}), ""), "-v").to_string();
+    assert!(output.contains("guest saw own") && !output.contains("guest saw other"), "{output}");
 }

@@ -355,3 +355,45 @@ fn rollback_after_lock_out_restores_all_that_login_may_need() {
     ));
     assert_eq!(world.machine.read(keys), "ssh-ed25519 AAAAold\n");
 }
+
+#[test]
+fn undo_gives_swapped_or_opened_files_no_rights() {
+    let world = World::of(&case(Mounts::None, []));
+    world.machine.write(POLICY, OPEN_POLICY);
+    let undo = || world.runtime("undo --yes");
+
+    // A user swaps a secret in between two changes of one file.
+    world.machine.shell("cd /data/0/app; install -o mallory -m 664 /dev/null conf");
+    let secret = file("key", r#"content = sensitive("hunter2")"#);
+    let _ = world.apply(&secret, "").success();
+    let swap = r#"command = ["/bin/mv", "/data/0/app/key", "/data/0/app/conf"]; always = true; meta { require = [file.conf, file.key] }"#;
+    let edit = r#"path = "/data/0/app/conf"; line = "a"; meta { require = [exec.swap] }"#;
+    let changes = [
+        file("conf", r#"mode = "0644""#),
+        resource("exec", "swap", swap),
+        resource("line", "a", edit),
+    ];
+    let _ = world.apply(&(secret + &changes.concat()), "").success();
+    let _ = undo();
+    assert_eq!(world.machine.shell("stat -c '%U %a' /data/0/app/conf"), "root 600\n");
+
+    // A user may have mapped the file while it had no set-user-ID bit.
+    world.machine.shell("cd /data/0/app; install -m 4755 /bin/true tool");
+    let _ = world.apply(&file("tool", r#"mode = "0755""#), "").success();
+    world.machine.shell("cd /data/0/app; ln tool other");
+    let _ = undo().success();
+    assert_eq!(world.machine.shell("cd /data/0/app; stat -c %a tool other"), "4755\n755\n");
+
+    // Only its directory has protected this secret.
+    world.machine.shell("mkdir -m 700 /data/0/closed");
+    let declared =
+        |more: &str| resource("file", "a", &format!(r#"path = "/data/0/closed/key"; {more}"#));
+    let _ =
+        world.apply(&declared(r#"content = sensitive("hunter2"); mode = "0644""#), "").success();
+    let _ = world.apply(&declared(r#"ensure = "absent""#), "").success();
+    world.machine.shell("chmod 755 /data/0/closed");
+    assert_contains(&undo(), "somebody has opened a directory");
+    world.machine.shell("chmod 700 /data/0/closed");
+    let _ = undo().success();
+    assert!(world.machine.has("/data/0/closed/key"));
+}
