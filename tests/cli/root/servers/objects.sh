@@ -54,7 +54,7 @@ END
 CARGO_TARGET_DIR=$BUILDS runtime module build object -o object.wasm
 
 # The deletion of an object that can have a secret has no undo.
-sed -i 's|^    /// Its number.|    /// Its password.\n    password: Option<Secret>,\n&|' object/src/lib.rs
+sed -i 's|^    /// Its number.|    /// Its password.\n    password: Option<Secret>,\n&|; s|note, \.\.self|note, password: self.password.if_unchanged().unwrap(), ..self|' object/src/lib.rs
 CARGO_TARGET_DIR=$BUILDS runtime module build object -o with_password.wasm
 
 # Each object is a file `ID TEXT NOTE` in the directory of the port. Before a change, the server runs `hook`, which can refuse it.
@@ -67,9 +67,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         print(self.headers["Authorization"], flush=True)
         path = pathlib.Path(port + self.path)
-        found = path.read_text().split() if path.is_file() else None
         if self.command != "GET" and subprocess.run(["sh", "hook", self.command + self.path]).returncode:
             return self.send_error(503)
+        found = path.read_text().split() if path.is_file() else None
         if self.command == "PUT":
             new = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             found = found or [str(next(ids)), "-", "-"]
@@ -167,10 +167,47 @@ scenario() {
     site 'a b one 3002'; sed -i /^removed/d site.hcl; apply || true
     [ -e 3001/a ]; [ -e 3002/a ]; exits 1 grep token-3002 3001.log
 
+    : An object that was there before stays the recorded one, although a twin has taken its place.
+    begin; echo 90 one - > 3001/a
+    site 'a a one 3001'; exits 0 apply
+    echo 91 one - > 3001/a; exits 0 apply
+    site 'a a two 3001'; exits 1 apply; holds a 'one -'
+
+    : A rollback keeps an object that has taken the place of the updated one.
+    begin; site 'a a one 3001'; exits 0 apply
+    echo ': > hook; echo 90 theirs precious > 3001/a' > hook
+    site 'a a two 3001'; exits 1 apply --undo-on-failure; holds a 'two precious'
+
+    : The object of somebody who was faster does not count as created.
+    begin; echo 'echo 90 one precious > 3001/a; false' > hook
+    site 'a a one 3001'; exits 1 apply
+    : > hook; exits 0 apply
+    site; exits 0 apply; holds a 'one precious'
+
+    : An undo takes no stranger for the object that it restores.
+    begin; site 'a a one 3001'; exits 0 apply
+    site 'a a one 3001' 'b b one 3001'; exits 0 apply
+    echo 90 one precious > 3001/a
+    site 'a a one 3001' 'b b one 3001'; sed -i '0,/^text.*/s//text = "two"\nmeta { adopt = true }/' site.hcl; exits 0 apply
+    exits 0 undo
+    site 'b b one 3001'; exits 3 apply; holds a 'one precious'
+
+    : A rollback keeps an object that somebody has edited during the run.
+    begin; site 'a a one 3001' 'z z one 3001'
+    echo '[ $1 != PUT/z ] || { until [ -e 3001/a ]; do sleep 0.1; done; sleep 2; sed -i s/-/precious/ 3001/a; false; }' > hook
+    exits 1 apply --undo-on-failure; holds a 'one precious'
+
     : An undo that cannot bring the old object back keeps the new one.
     begin; cp with_password.wasm object.wasm
     site 'a a one 3001'; suggest; exits 0 apply
     site 'a b one 3001'; exits 0 apply
     exits 3 undo; holds b 'one -'
+
+    : A removal keeps an edited object that has a secret.
+    with_password() { sed -i 's/^text.*/&\npassword = sensitive("hunter2")/' site.hcl; }
+    begin; site 'a a one 3001' 'b b one 3001'; with_password; exits 0 apply
+    site 'a a one 3001' 'renamed b one 3001'; with_password; exits 0 apply
+    sed -i s/one/edited/ 3001/a
+    site 'renamed b one 3001'; exits 3 apply; says 'changed it since the last run (text)'; holds a 'edited -'
 }
 isolated

@@ -45,6 +45,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         status = 200 if path.is_file() else 404
         if self.command == "DELETE":
             path.unlink()
+            print(self.headers["Authorization"], flush=True)
         self.send_response(status)
         self.end_headers()
 
@@ -56,7 +57,7 @@ END
 scenario() {
     mkdir -m 700 accounts secrets
     (umask 77; echo token-of-node > secrets/token; echo password-of-node > secrets/password)
-    python3 server.py 2> /dev/null &
+    python3 server.py > deletions 2> /dev/null &
     wait_for 127.0.0.1:3000
 
     # The arguments are the expressions of the token and the password, and the names of the accounts.
@@ -88,5 +89,14 @@ scenario() {
     site var.token 'secret("password")' ann
     exits 0 apply --secrets-dir secrets
     [ ! -e accounts/bob ]
+
+    : A resource with a block of its own is deleted with its own token.
+    printf '%s\n' 'resource "account" "bot" {' 'name = "bot"' 'password = secret("password")' \
+        'configuration {' 'server = "http://127.0.0.1:3000"' 'token = secret("token")' '}' '}' >> site.hcl
+    suggest
+    exits 0 apply --secrets-dir secrets
+    site var.token 'secret("password")' ann
+    exits 0 apply --secrets-dir secrets
+    [ "$(tail -n 1 deletions)" = 'Bearer token-of-node' ]
 }
 isolated
