@@ -59,7 +59,7 @@ fn declared_type_is_undone_in_its_sandbox() {
 
     let _ = node.converges(&site(r#"text = "three""#));
     node.machine.write("/etc/runtime/policy.hcl", policy + "deny { files = [\"/srv/b/other\"] }\n");
-    assert_contains(&node.run(&["undo", "--yes"]).exits_with(1), "denies");
+    assert_contains(&node.run(&["undo", "--yes"]).exits_with(3), "cannot find out");
     assert!(node.machine.has("/srv/b/x"));
 
     node.machine
