@@ -135,13 +135,17 @@ pub(super) fn check_link(
     path: &[u8],
     target: &[u8],
 ) -> Result<(), DenialRule> {
-    if context.permissions.grant.files.links || stays_writable(context, path, target) {
+    let grant = &context.permissions.grant;
+    if grant.files.links || (grant.builtin && stays_writable(context, path, target)) {
         return Ok(());
     }
-    Err(DenialRule::PrivilegeFlag {
-        flag: "links",
-        what: "a symbolic link to a path that the module may not write",
-    })
+
+    let what = if grant.builtin {
+        "a symbolic link to a path that the module may not write"
+    } else {
+        "a symbolic link"
+    };
+    Err(DenialRule::PrivilegeFlag { flag: "links", what })
 }
 
 /// Returns true if a link at `path` leads to a path that the module may write itself.

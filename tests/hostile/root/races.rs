@@ -39,7 +39,8 @@ fn child_swapper() {
 fn node(owner: u32) -> InProcessNode {
     let mut node = InProcessNode::new().with_module("hostile", guests::HOSTILE);
     let digest = ComponentDigest::of(guests::HOSTILE);
-    let files = "files {\n    read  = [\"/srv/x/**\"]\n    write = [\"/srv/x/**\"]\n  }";
+    let files =
+        "files {\n    read  = [\"/srv/x/**\"]\n    write = [\"/srv/x/**\"]\n    links = true\n  }";
     node.set_policy(&format!("module \"hostile\" {{\n  digest = \"{digest}\"\n  {files}\n}}\n"));
     std::fs::create_dir_all(node.rooted("/srv/secret/deep")).unwrap();
     for name in ["kept", "deep/kept"] {

@@ -111,7 +111,7 @@ fn privileged_attributes_need_policy_flags() {
             DenialRule::PrivilegeFlag { flag: "chown", .. }
         ));
     }
-    for target in ["/etc/shadow", "../../../etc/shadow", "../other", "/srv/app"] {
+    for target in ["/etc/shadow", "../../../etc/shadow", "../other", "/srv/app", "sub/f"] {
         let result =
             attempt.context.make_symlink(new.borrow(), target.into(), attributes(None, None, None));
         assert!(
@@ -120,8 +120,10 @@ fn privileged_attributes_need_policy_flags() {
         );
     }
     assert_eq!(attempt.names("/srv/app"), ["sub"]);
-    attempt.context.forget_denials();
-    attempt
+
+    let mut builtin = app(|grant| grant.builtin = true);
+    let new = builtin.observed("/srv/app/new");
+    builtin
         .context
         .make_symlink(new.borrow(), b"sub/f".to_vec(), attributes(Some(0), Some(0), None))
         .unwrap();

@@ -314,6 +314,7 @@ fn storm(owner: u32, min_calls: usize) {
         grant.files.read = vec![PathPattern::parse("/m/x/**").unwrap()];
         grant.files.write = grant.files.read.clone();
         grant.files.code = true;
+        grant.files.links = true;
     }));
     std::fs::create_dir(attempt.host("/m")).unwrap();
     let _mount =
