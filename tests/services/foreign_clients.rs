@@ -559,7 +559,10 @@ fn declared_type_writes_only_the_directory_of_its_resource() {
         r#""plain""#,
     );
     let machine = &site.node.machine;
-    assert_contains(&site.node.run(&["module", "inspect", "/root/site/acl.wasm"]), "contained");
+    assert_contains(
+        &site.node.run(&["module", "inspect", "/root/site/acl.wasm"]),
+        "may become root",
+    );
     machine.shell("install -m 2755 /bin/true /srv/unrelated");
     let acl = |user: &str, rest: &str| {
         resource(

@@ -43,6 +43,7 @@ pub enum Action {
 #[derive(Clone, Debug)]
 pub struct Rights {
     pub chown: bool,
+    /// Not "contained", because other programs follow links. No resource may follow them.
     pub links: bool,
     pub secret_form: &'static str,
     pub mounts: Mounts,
@@ -52,7 +53,7 @@ pub struct Rights {
 pub enum Mounts {
     None,
     ReadOnly,
-    /// The one right here that is not "contained", because of set-user-ID programs. All other promises still hold.
+    /// Not "contained", because of set-user-ID programs. All other promises still hold.
     Writable,
 }
 

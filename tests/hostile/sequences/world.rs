@@ -247,9 +247,11 @@ resource "file" "secret" {{
 
     fn assert_contained(&self, case: &Case) {
         let explained = self.machine.shell("runtime policy check /etc/runtime/policy.hcl");
-        let wider = explained
-            .lines()
-            .filter(|line| line.contains("reach:") && !line.contains("reach: contained"));
+        let expected = |line: &str| {
+            line.contains("reach: contained")
+                || (case.rights.links && line.contains("reach: may become root"))
+        };
+        let wider = explained.lines().filter(|line| line.contains("reach:") && !expected(line));
         assert_eq!(
             wider.count(),
             usize::from(case.rights.mounts == Mounts::Writable),

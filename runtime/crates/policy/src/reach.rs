@@ -35,6 +35,9 @@ const SOCKET_DIRECTORIES: [&str; 9] = [
 /// Root in a container has the user id 0 of the node. A local user can pass it a descriptor of `/`.
 const CONTAINERS_ARE_OPEN: &str = "its containers can send data to any server, have no limits, and become root if a local user helps them";
 
+/// `mount`, `useradd` and most daemons follow each link that belongs to root.
+const LINKS_MAY_LEAD_TO_ROOT: &str = "may become root, because programs of root follow its links";
+
 /// A rule is for a module, whichever manifest uses it.
 const MANIFESTS_SHARE_PATHS: &str =
     "each manifest may get the secrets that others write to these paths";
@@ -46,6 +49,8 @@ pub struct Reach {
     users: BTreeSet<String>,
     /// The right that makes the module as powerful as root, if it is not that of a program.
     cause: Option<String>,
+    /// True if the module chooses where its links lead. Only `runtime` distrusts them, and no other program of root.
+    makes_links: bool,
     reads_secret_files: bool,
     /// Further things that an owner would not expect of its first word.
     remarks: Vec<&'static str>,
@@ -105,9 +110,9 @@ impl Reach {
         })
     }
 
-    /// Returns true if the module can act as no user, and read no file with a secret.
+    /// Returns true if the module can act as no user, redirect no program, and read no file with a secret.
     pub fn is_contained(&self) -> bool {
-        self.users.is_empty() && !self.reads_secret_files
+        self.users.is_empty() && !self.makes_links && !self.reads_secret_files
     }
 
     /// Returns true if the module is as powerful as root.
@@ -175,6 +180,7 @@ impl Reach {
                 .filter(|(holds, _)| *holds)
                 .map(|(_, remark)| remark)
                 .collect(),
+            makes_links: files.links && !files.write.is_empty(),
             reads_secret_files: !files.secrets.is_empty() || (is_confined && mounts_secrets),
             changes_server: has_server
                 || objects.requests.get("change").is_some_and(|patterns| !patterns.is_empty()),
@@ -311,13 +317,17 @@ impl fmt::Display for Reach {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let users: Vec<String> = self.users.iter().map(|user| escape(user)).collect();
         match users.join(", ").as_str() {
-            "" => f.write_str("contained")?,
             "root" => f.write_str("root")?,
+            _ if self.makes_links => f.write_str(LINKS_MAY_LEAD_TO_ROOT)?,
+            "" => f.write_str("contained")?,
             users => write!(f, "acts as {users}")?,
         }
 
         if let Some(cause) = &self.cause {
             write!(f, ", because {cause}")?;
+        }
+        if self.makes_links && !self.is_root() && !users.is_empty() {
+            write!(f, "; acts as {}", users.join(", "))?;
         }
         self.remarks.iter().try_for_each(|remark| write!(f, "; {remark}"))?;
 
@@ -383,6 +393,18 @@ mod tests {
             );
             assert_eq!(reach(&blocks, ""), expected);
         }
+    }
+
+    #[test]
+    fn module_with_links_is_not_contained() {
+        let files = "files {\nwrite = [\"/srv/app/**\"]\nlinks = true\n}\n";
+        let program = "processes {\nrun = [[\"/usr/bin/make\"]]\nusers = [\"app\"]\n}";
+
+        assert!(reach(files, "").starts_with(LINKS_MAY_LEAD_TO_ROOT));
+        assert_eq!(
+            reach(&format!("{files}{program}"), ""),
+            format!("{LINKS_MAY_LEAD_TO_ROOT}; acts as app")
+        );
     }
 
     #[test]
