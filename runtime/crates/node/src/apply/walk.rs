@@ -127,7 +127,7 @@ fn is_exclusive(resource: &Resource, resolved: &NodeResource) -> bool {
         effect.domain == Domain::Process.as_str()
             && effect.qualifier.as_deref() == Some(EXCLUSIVE_QUALIFIER)
     };
-    resource.effects.iter().any(is_marked) || runs_foreign_program(resource, resolved)
+    resource.effects.iter().any(is_marked) || may_race_others(resource, resolved)
 }
 
 /// Registers with the host what resources with providers may change, because a package manager can
@@ -303,16 +303,19 @@ fn runs_alone(resource: &Resource) -> bool {
         .is_some_and(|effect| effect.qualifier.as_deref() != Some(PARALLEL_QUALIFIER))
 }
 
-/// Returns true if a module or provider that is not built in may run a program for the resource.
-fn runs_foreign_program(resource: &Resource, planned: &NodeResource) -> bool {
+/// Returns true if a module or provider that is not built in may run a program or make a link for the resource.
+///
+/// The grant also covers the deleting half of a replacement, whose effects are not declared: a program with `writes` needs `links`.
+fn may_race_others(resource: &Resource, planned: &NodeResource) -> bool {
     let has_program =
         || resource.all_effects().any(|effect| effect.domain == Domain::Process.as_str());
     match planned {
         NodeResource::Ended(_) => false,
         NodeResource::Deferred(deferred) => deferred.has_foreign_component(),
         NodeResource::Resolved(resolved) => {
+            let grant = &resolved.admitted().grant;
             resolved.provider.as_ref().is_some_and(|provider| !provider.permissions().grant.builtin)
-                || (!resolved.admitted().grant.builtin && has_program())
+                || (!grant.builtin && (grant.files.links || has_program()))
         }
     }
 }
