@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use host_access::{AccessRequest, Attributes, NodePath};
+use host_access::{AccessRequest, Attributes, NodePath, STAGING_PREFIX};
 use host_base::error::HostCallError;
 use host_base::files::object::{FileKind, SET_ID_BITS};
 use host_base::files::resolved_path::ResolvedPath;
@@ -220,7 +220,9 @@ fn names_in(directory: &OpenDirectory, above: &str) -> Result<Vec<String>, HostC
     let mut names = Vec::new();
     for entry in Dir::read_from(&fd).map_err(failed)? {
         let entry = entry.map_err(failed)?;
-        if matches!(entry.file_name().to_bytes(), b"." | b"..") {
+        let name = entry.file_name().to_bytes();
+        // A staged file belongs to a resource that is running, and gets its declared mode.
+        if matches!(name, b"." | b"..") || name.starts_with(STAGING_PREFIX.as_bytes()) {
             continue;
         }
         let Ok(name) = entry.file_name().to_str() else {

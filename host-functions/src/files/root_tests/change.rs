@@ -318,6 +318,29 @@ fn foreign_module_needs_setuid_to_change_such_program() {
 
 #[test]
 #[ignore = "needs root"]
+fn permissions_of_tree_skip_staged_file() {
+    let mut attempt = TestAttempt::new();
+    let [staged, other] = ["/srv/.runtime-other-resource", "/srv/other"];
+    for path in [staged, other] {
+        attempt.write(path, b"x");
+        std::fs::set_permissions(attempt.host(path), std::fs::Permissions::from_mode(0o600))
+            .unwrap();
+    }
+    let for_all = permissions::Permissions {
+        owner: None,
+        group: None,
+        remove: 0,
+        add: 0o006,
+        add_execute: 0,
+    };
+
+    permissions::Host::set_permissions(&mut attempt.context, "/srv".into(), for_all).unwrap();
+
+    assert_eq!((mode(&attempt, staged), mode(&attempt, other)), (0o600, 0o606));
+}
+
+#[test]
+#[ignore = "needs root"]
 fn new_owner_clears_set_id_bits() {
     let mut attempt = TestAttempt::new();
     attempt.write("/f", b"x");
