@@ -67,7 +67,7 @@ pub struct ForeignChange<'l> {
     pub resource: &'l str,
     /// The module that has named the steps of the undo.
     pub module: &'l RecordedModule,
-    /// The state after each change, oldest first. A replacement has two, and a killed run may have none.
+    /// The state after each change, oldest first. A replacement has two. Empty if the last change was cut short.
     pub states: &'l [DeclaredState],
     /// True if an earlier attempt at the undo has made some of the steps.
     pub is_partly_undone: bool,

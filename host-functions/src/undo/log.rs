@@ -236,6 +236,8 @@ pub struct Log {
     pub(super) foreign: BTreeMap<String, ForeignResource>,
     /// By resource.
     pub(super) declared: BTreeMap<String, Vec<DeclaredState>>,
+    /// Resources whose last step has no declared state after it, because the run was killed or its disk was full.
+    pub(super) cut_short: BTreeSet<String>,
     /// Resources that have replaced an object, and have named no step that brings it back.
     pub(super) lost_originals: BTreeSet<String>,
     /// For each resource, the number of its newest inverse action that an undo has made.
@@ -268,6 +270,7 @@ impl Log {
         let mut open = BTreeSet::new();
         let mut indivisible = BTreeSet::new();
         let mut declared = BTreeMap::new();
+        let mut cut_short = BTreeSet::new();
         let mut lost_originals = BTreeSet::new();
         let mut subscribers = BTreeSet::new();
         let mut leavers = BTreeSet::new();
@@ -303,6 +306,7 @@ impl Log {
                         let causes = causes.get(&resource).into_iter().flatten();
                         subscribers.extend(causes.map(|cause| (cause.clone(), service.clone())));
                     }
+                    cut_short.extend(action.is_inverse().then(|| resource.clone()));
                     actions.push((actions.len(), resource, action))
                 }
                 Ok(UndoEntry::Causes(resource, changed)) => drop(causes.insert(resource, changed)),
@@ -319,6 +323,7 @@ impl Log {
                     validators.insert(resource, validator);
                 }
                 Ok(UndoEntry::Declared { resource, state }) => {
+                    cut_short.remove(&resource);
                     state.add_to(declared.entry(resource).or_default())
                 }
                 Ok(UndoEntry::Replaced(resource)) => {
@@ -373,6 +378,7 @@ impl Log {
             own_login,
             foreign,
             declared,
+            cut_short,
             lost_originals,
             partly_undone,
             irreversible,

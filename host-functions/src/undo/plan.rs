@@ -328,7 +328,10 @@ impl Undo {
             }
 
             let ask = || {
-                let states = self.log.declared.get(resource).map_or(&[][..], Vec::as_slice);
+                // The state of the first half of a replacement says nothing about the object of the second.
+                let is_complete = !self.log.cut_short.contains(resource);
+                let states = if is_complete { self.log.declared.get(resource) } else { None };
+                let states = states.map_or(&[][..], Vec::as_slice);
                 let is_partly_undone = self.log.partly_undone.contains_key(resource);
                 compare(&super::ForeignChange { resource, module, states, is_partly_undone })
             };

@@ -129,6 +129,13 @@ scenario() {
     exits 0 apply; echo 90 precious - > 3001/a
     exits 3 undo; holds a 'precious -'
 
+    : An undo makes no step of a replacement whose log ends before the state of the new object.
+    begin; site 'a a one 3001'; exits 0 apply
+    site 'a b one 3001'; exits 0 apply
+    log=$(grep -rl 3001/b state/undo); last_step=$(grep -n DELETE "$log" | tail -n 1 | cut -d : -f 1)
+    sed -i "${last_step}q" "$log"; echo 90 precious - > 3001/b
+    exits 3 undo; holds b 'precious -'
+
     : The steps of an undo stop at a failure, and the next undo goes on there.
     begin; site 'a a one 3001'; exits 0 apply
     site 'a b one 3001'; exits 0 apply
