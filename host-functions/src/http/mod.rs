@@ -209,9 +209,7 @@ impl HostContext {
         }
         let bare_answer = if sent.is_empty() { Vec::new() } else { without_escapes(answer) };
         Ok(sent.iter().any(|secret| {
-            let bare = without_escapes(secret);
-            memmem::find(answer, secret).is_some()
-                || (bare.len() >= MIN_SECRET_BYTES && memmem::find(&bare_answer, &bare).is_some())
+            memmem::find(answer, secret).is_some() || has_bare_secret(&bare_answer, secret)
         }))
     }
 
@@ -228,6 +226,16 @@ impl HostContext {
             error => HostCallError::Other(escape(&error.to_string())),
         }
     }
+}
+
+/// Returns true if an answer [`without_escapes`] has the letters and digits of `secret`.
+///
+/// A part of the secret may look like an escape, such as `%41`. The server keeps it, or escapes its first character.
+fn has_bare_secret(bare_answer: &[u8], secret: &[u8]) -> bool {
+    let alphanumerics = secret.iter().filter(|byte| byte.is_ascii_alphanumeric());
+    [without_escapes(secret), alphanumerics.map(u8::to_ascii_lowercase).collect()]
+        .iter()
+        .any(|bare| bare.len() >= MIN_SECRET_BYTES && memmem::find(bare_answer, bare).is_some())
 }
 
 /// Returns the ASCII letters and digits of `text` in lower case, without those of `%XX`, `\uXXXX`
@@ -254,6 +262,14 @@ fn without_escapes(mut text: &[u8]) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn secret_may_look_like_an_escape() {
+        for answer in ["long%2541se%26ab%3Bcret", "long%41se&ab;cret"] {
+            let bare_answer = super::without_escapes(answer.as_bytes());
+            assert!(super::has_bare_secret(&bare_answer, b"long%41se&ab;cret"), "{answer}");
+        }
+    }
+
     #[test]
     fn escapes_do_not_hide_a_secret() {
         for spelling in ["a/b<é", "a\\/b\\u003c\\u00e9", "a%2Fb%3C%C3%A9", "A/B&lt;é"] {
