@@ -34,7 +34,24 @@ pub fn fields() -> &'static [Field] {
             "the description needs an attribute with the option `identity`"
         );
 
-        fields.extend(settings());
+        assert!(
+            fields.iter().filter(|field| field.is_stable_id()).count() <= 1,
+            "the description has two attributes with the option `stable-id`; join them into one text"
+        );
+
+        assert!(
+            !fields.iter().any(|field| field.is_stable_id() && field.names_object()),
+            "an attribute with the option `stable-id` is an output, so it cannot have `identity`"
+        );
+
+        for setting in settings() {
+            let name = setting.name();
+            assert!(
+                fields.iter().all(|field| field.name() != name),
+                "a need adds `{name}` to the block `configuration`, so the attribute `{name}` needs another name"
+            );
+            fields.push(setting);
+        }
         fields
     });
     &FIELDS
