@@ -109,6 +109,9 @@ impl ErasedType {
     /// Records the undo before the change, with the object as the change will leave it.
     fn try_undo(&self, desired: &Values, found: &dyn Object) -> Result<Vec<Step>> {
         if is_absent(desired) {
+            // This may be the first half of a replacement, whose undo begins with a deletion.
+            let object = self.with_outputs(desired, found)?;
+            record(|| object.delete())?;
             return self.undo_of_deletion(desired, found);
         }
 
