@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
-use host_access::Domain;
+use host_access::{Domain, HostInterface};
 use host_functions::retire::owns_files;
 use runtime_model::catalog::{
     Catalog, DIRECTORY_QUALIFIER, EXCLUSIVE_QUALIFIER, Effect, PARALLEL_QUALIFIER,
@@ -127,7 +127,7 @@ fn is_exclusive(resource: &Resource, resolved: &NodeResource) -> bool {
         effect.domain == Domain::Process.as_str()
             && effect.qualifier.as_deref() == Some(EXCLUSIVE_QUALIFIER)
     };
-    resource.effects.iter().any(is_marked) || may_race_others(resource, resolved)
+    resource.effects.iter().any(is_marked) || may_race_others(resolved)
 }
 
 /// Registers with the host what resources with providers may change, because a package manager can
@@ -305,17 +305,17 @@ fn runs_alone(resource: &Resource) -> bool {
 
 /// Returns true if a module or provider that is not built in may run a program or make a link for the resource.
 ///
-/// The grant also covers the deleting half of a replacement, whose effects are not declared: a program with `writes` needs `links`.
-fn may_race_others(resource: &Resource, planned: &NodeResource) -> bool {
-    let has_program =
-        || resource.all_effects().any(|effect| effect.domain == Domain::Process.as_str());
+/// The grant decides, since the effects of the deleting half of a replacement are not declared.
+fn may_race_others(planned: &NodeResource) -> bool {
     match planned {
         NodeResource::Ended(_) => false,
         NodeResource::Deferred(deferred) => deferred.has_foreign_component(),
         NodeResource::Resolved(resolved) => {
             let grant = &resolved.admitted().grant;
+            let has_programs = grant.objects.commands.values().any(|lines| !lines.is_empty())
+                || grant.objects.everything.contains(&HostInterface::Processes);
             resolved.provider.as_ref().is_some_and(|provider| !provider.permissions().grant.builtin)
-                || (!grant.builtin && (grant.files.links || has_program()))
+                || (!grant.builtin && (grant.files.links || has_programs))
         }
     }
 }
