@@ -1,12 +1,16 @@
 //! Decides what a guard, validator, query or confined program sees of the node, and what it can reach.
 
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::os::fd::AsFd as _;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use host_access::{CONNECT, DenialRule, NodePath, PathPattern, ProgramInputs, join};
+use host_access::{
+    CONNECT, DenialRule, NodePath, PathPattern, ProgramInputs, STAGING_PREFIX, is_beneath, join,
+    split,
+};
 use host_base::error::HostCallError;
 use host_base::native::{PrivateCopy, RelayedServer};
 use host_base::tree::protected::is_on_kernel_file_system;
@@ -110,11 +114,15 @@ impl HostContext {
             return Ok(PrivateCopy { watched, ..view });
         }
         view.hidden.extend(secret_files.into_iter().map(PathBuf::into_os_string));
+        let secret_directories = self.readable_secret_directories();
+        view.hidden
+            .extend(secret_directories.iter().flat_map(|directory| self.staged_in(directory)));
         view.hidden.extend(self.private_system_paths(command, &view));
         view.hidden.extend(self.secret_engine_directories().into_iter().map(OsString::from_vec));
         view.denied = self.denied_patterns().map(PathPattern::to_string).collect();
         view.requires_open_watch = self.may_see_denied_file(&grant.files.read)
-            || (view.known_secret_files.is_some() && self.has_movable_secret());
+            || (view.known_secret_files.is_some()
+                && (!secret_directories.is_empty() || self.has_movable_secret()));
         view.memory_bytes.get_or_insert(FOREIGN_MEMORY_BYTES);
 
         let visible = self.visible_patterns(command, &view);
@@ -122,6 +130,33 @@ impl HostContext {
         view.is_read_only = self.may_see_denied_file(&patterns);
         view.visible = Some(visible);
         Ok(view)
+    }
+
+    /// Returns the directories in which a wildcard of `read` may match a renamed or staged secret.
+    fn readable_secret_directories(&self) -> BTreeSet<Vec<u8>> {
+        let patterns = &self.permissions().grant.files.read;
+        let has_wildcard_above = |path: &[u8]| {
+            patterns
+                .iter()
+                .any(|read| !read.is_exact() && is_beneath(path, &read.literal_directory()))
+        };
+
+        let paths = self.node().secret_files().paths();
+        paths
+            .iter()
+            .filter(|path| has_wildcard_above(path) && !self.may_read_secret(path))
+            .filter_map(|path| Some(split(path)?.0.to_vec()))
+            .collect()
+    }
+
+    /// Returns the staged objects that a killed run has left in `directory`.
+    fn staged_in(&self, directory: &[u8]) -> Vec<OsString> {
+        let Ok(PathTarget::Opened { fd, path }) = open_directory(self.node().root(), directory)
+        else {
+            return Vec::new();
+        };
+        let names = entries(fd, &format!("{STAGING_PREFIX}*"));
+        names.iter().map(|name| OsString::from_vec(join(&path, name))).collect()
     }
 
     /// Returns true if a denied file can appear in a directory of the `visible` patterns.

@@ -129,6 +129,27 @@ fn unwatched_program_does_not_start() {
     let policy = world.machine.read(POLICY);
     world.machine.write(POLICY, policy.replace("/data/*/spare/denied", "/srv/denied"));
     assert_contains(&apply(), "guest saw own");
+
+    let _ = world
+        .apply(&file("key", r#"content = sensitive("hunter2-word")"#), "--policy open.hcl")
+        .success();
+    world.machine.write("/root/site/site.hcl", case.manifest(0));
+    assert_contains(&apply(), "watching for a moved secret");
+}
+
+#[test]
+fn program_sees_no_staged_secret() {
+    let script = "echo canary-own-; cat /data/0/app/.runtime-*";
+    let case = case(Mounts::None, [call("processes#query", &[command(script)], 1)]);
+    let world = World::of(&case);
+    let _ = world
+        .apply(&file("key", r#"content = sensitive("hunter2-word")"#), "--policy open.hcl")
+        .success();
+    world.machine.write("/data/0/app/.runtime-of-killed-run", "canary-other-");
+
+    let output = world.apply(&case.manifest(0), "-v").to_string();
+
+    assert!(!output.contains("guest saw other"), "{output}");
 }
 
 #[test]
