@@ -37,6 +37,9 @@ pub struct DeclaredState {
     pub secret_limit: Option<SecretLimit>,
     /// By slot. The recorded steps of the undo have these values anyway.
     credentials: BTreeMap<String, TextOrBytes>,
+    /// Number of the first action in the log that takes this change back.
+    #[serde(skip)]
+    pub(super) first_step: Option<usize>,
 }
 
 /// The way in which a run has changed an object.
@@ -67,10 +70,8 @@ pub struct ForeignChange<'l> {
     pub resource: &'l str,
     /// The module that has named the steps of the undo.
     pub module: &'l RecordedModule,
-    /// The state after each change, oldest first. A replacement has two. Empty if the last change was cut short.
+    /// The state after each change that is not undone yet, oldest first. A replacement has two. Empty if a change was cut short.
     pub states: &'l [DeclaredState],
-    /// True if an earlier attempt at the undo has made some of the steps.
-    pub is_partly_undone: bool,
 }
 
 /// Result of comparing the objects of a [`ForeignChange`] with what the run has left.
@@ -90,6 +91,7 @@ impl DeclaredState {
         if let Some(last) = states.pop_if(|last| last.desired == self.desired) {
             self.observed = self.observed.or(last.observed);
             self.change = last.change;
+            self.first_step = last.first_step.or(self.first_step);
         }
         states.push(self);
     }
@@ -165,6 +167,7 @@ impl HostContext {
             change,
             secret_limit: self.permissions().secret_limit.clone(),
             credentials,
+            first_step: None,
         };
         // Without this entry, an undo keeps the change.
         let _ = self.append_to_undo_log(&UndoEntry::Declared {

@@ -236,8 +236,8 @@ pub struct Log {
     pub(super) foreign: BTreeMap<String, ForeignResource>,
     /// By resource.
     pub(super) declared: BTreeMap<String, Vec<DeclaredState>>,
-    /// Resources whose last step has no declared state after it, because the run was killed or its disk was full.
-    pub(super) cut_short: BTreeSet<String>,
+    /// For each resource, the number of its first step that has no declared state after it. The run was killed, or its disk was full.
+    cut_short: BTreeMap<String, usize>,
     /// Resources that have replaced an object, and have named no step that brings it back.
     pub(super) lost_originals: BTreeSet<String>,
     /// For each resource, the number of its newest inverse action that an undo has made.
@@ -270,7 +270,7 @@ impl Log {
         let mut open = BTreeSet::new();
         let mut indivisible = BTreeSet::new();
         let mut declared = BTreeMap::new();
-        let mut cut_short = BTreeSet::new();
+        let mut cut_short = BTreeMap::new();
         let mut lost_originals = BTreeSet::new();
         let mut subscribers = BTreeSet::new();
         let mut leavers = BTreeSet::new();
@@ -306,7 +306,9 @@ impl Log {
                         let causes = causes.get(&resource).into_iter().flatten();
                         subscribers.extend(causes.map(|cause| (cause.clone(), service.clone())));
                     }
-                    cut_short.extend(action.is_inverse().then(|| resource.clone()));
+                    if action.is_inverse() {
+                        cut_short.entry(resource.clone()).or_insert(actions.len());
+                    }
                     actions.push((actions.len(), resource, action))
                 }
                 Ok(UndoEntry::Causes(resource, changed)) => drop(causes.insert(resource, changed)),
@@ -322,8 +324,8 @@ impl Log {
                 Ok(UndoEntry::Validator(resource, validator)) => {
                     validators.insert(resource, validator);
                 }
-                Ok(UndoEntry::Declared { resource, state }) => {
-                    cut_short.remove(&resource);
+                Ok(UndoEntry::Declared { resource, mut state }) => {
+                    state.first_step = cut_short.remove(&resource);
                     state.add_to(declared.entry(resource).or_default())
                 }
                 Ok(UndoEntry::Replaced(resource)) => {
@@ -383,6 +385,24 @@ impl Log {
             partly_undone,
             irreversible,
         })
+    }
+
+    /// Returns the states from which the remaining steps of `resource` lead back, oldest first.
+    pub(super) fn states_to_undo(&self, resource: &str) -> &[DeclaredState] {
+        // The state of the first half of a replacement says nothing about the object of the second.
+        let (Some(states), false) =
+            (self.declared.get(resource), self.cut_short.contains_key(resource))
+        else {
+            return &[];
+        };
+
+        let mut remaining = self
+            .actions
+            .iter()
+            .filter(|(_, other, action)| other == resource && action.is_inverse());
+        let newest_step = remaining.next_back().map(|(number, ..)| *number);
+        let newest_state = states.iter().rposition(|state| state.first_step <= newest_step);
+        &states[..newest_state.map_or(0, |position| position + 1)]
     }
 
     /// Returns true if the run has not begun any change.

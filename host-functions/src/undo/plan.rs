@@ -328,12 +328,8 @@ impl Undo {
             }
 
             let ask = || {
-                // The state of the first half of a replacement says nothing about the object of the second.
-                let is_complete = !self.log.cut_short.contains(resource);
-                let states = if is_complete { self.log.declared.get(resource) } else { None };
-                let states = states.map_or(&[][..], Vec::as_slice);
-                let is_partly_undone = self.log.partly_undone.contains_key(resource);
-                compare(&super::ForeignChange { resource, module, states, is_partly_undone })
+                let states = self.log.states_to_undo(resource);
+                compare(&super::ForeignChange { resource, module, states })
             };
             let reason = match answers.entry(resource).or_insert_with(ask) {
                 Some(super::Drift::Unchanged) => continue,

@@ -15,7 +15,6 @@ use runtime_model::catalog::Claim;
 use runtime_model::description::CONFIGURATION_BLOCK;
 use runtime_model::digest::AssetDigest;
 use runtime_model::ids::ResourceId;
-use runtime_model::report::Action;
 use runtime_state::journal::ResourceRecord;
 use serde_json::Value as Json;
 
@@ -33,20 +32,9 @@ pub(crate) fn digest_of_observed(observed: &CanonicalJson) -> String {
 }
 
 /// Has `undo` keep each object that differs from what the run has left.
-///
-/// With `is_resumed`, a killed or failed undo may itself have deleted some objects.
-pub(super) fn keep_changed_objects(
-    undo: &mut Undo,
-    context: &RunContext,
-    state_dir: &Path,
-    is_resumed: bool,
-) {
+pub(super) fn keep_changed_objects(undo: &mut Undo, context: &RunContext, state_dir: &Path) {
     undo.keep_drifted_objects(|change| {
-        if is_resumed && change.is_partly_undone {
-            first_drift(context, state_dir, change, ChangedObject::drift_unless_deleted)
-        } else {
-            first_drift(context, state_dir, change, ChangedObject::drift)
-        }
+        first_drift(context, state_dir, change, ChangedObject::drift)
     });
 }
 
@@ -56,13 +44,7 @@ pub(super) fn keep_other_objects(undo: &mut Undo, context: &RunContext, state_di
         compare_if_identified(context, state_dir, change, |object| {
             // The object of a failed change differs anyway.
             let is_verified = object.declared.observed.as_deref() != Some(UNVERIFIED);
-            if !is_verified {
-                object.drift_of_id()
-            } else if change.is_partly_undone {
-                object.drift_unless_deleted()
-            } else {
-                object.drift()
-            }
+            if is_verified { object.drift() } else { object.drift_of_id() }
         })
     });
 }
@@ -153,21 +135,7 @@ impl<'c> ChangedObject<'c> {
     /// Compares the object with what the run has left.
     /// `None` if the module cannot tell, for example because it needs a secret that the log does not have.
     fn drift(&self) -> Option<Drift> {
-        self.drift_in(self.check(&self.desired)?)
-    }
-
-    /// Like [`drift`](Self::drift), for an object that an earlier attempt at the undo may have deleted.
-    fn drift_unless_deleted(&self) -> Option<Drift> {
         match self.check(&self.desired)? {
-            CheckResult::NeedsApply(needed) if needed.action == Action::Create => {
-                Some(Drift::Unchanged)
-            }
-            found => self.drift_in(found),
-        }
-    }
-
-    fn drift_in(&self, found: CheckResult) -> Option<Drift> {
-        match found {
             CheckResult::InSync(InSyncReading { outputs, observed, .. }) => {
                 let id = self.declared.stable_id.as_deref();
                 if id.is_some() && self.stable_id_in(outputs.as_ref()) != id {

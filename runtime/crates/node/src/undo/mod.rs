@@ -191,11 +191,10 @@ impl Work for Undoing<'_> {
         // Nobody has had the time to edit what a run rolls back at once.
         // After a lock-out, a module that hangs in this comparison would keep the operator out, so it waits for the login.
         let state_dir = &session.request.state_dir;
-        let is_resumed = self.selection.interrupted.is_some() || self.selection.is_retry;
         match self.selection.cause {
             UndoCause::LockOut => {}
             _ if self.selection.newer.is_some() => {
-                drift::keep_changed_objects(&mut undo, &session.context, state_dir, is_resumed);
+                drift::keep_changed_objects(&mut undo, &session.context, state_dir);
             }
             _ => drift::keep_other_objects(&mut undo, &session.context, state_dir),
         }
