@@ -405,6 +405,11 @@ impl Log {
         &states[..newest_state.map_or(0, |position| position + 1)]
     }
 
+    /// Returns the digests of the modules that an undo asks about their objects.
+    pub fn compared_modules(&self) -> impl Iterator<Item = &str> {
+        self.declared.values().flatten().map(|state| state.module.digest.as_str())
+    }
+
     /// Returns true if the run has not begun any change.
     pub fn is_empty(&self) -> bool {
         self.objects.is_empty() && self.actions.is_empty()

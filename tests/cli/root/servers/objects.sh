@@ -143,6 +143,12 @@ scenario() {
     echo '[ $1 != PUT/a ]' > hook; exits 1 undo; [ ! -e 3001/b ]
     : > hook; exits 0 undo; holds a 'one -'
 
+    : An undo brings back the last object of a type, also after a run without that type.
+    begin; echo 90 one - > 3001/a
+    site 'a a one 3001'; sed -i 's/^text.*/ensure = "absent"/' site.hcl; exits 0 apply
+    site; exits 0 apply
+    exits 0 undo; holds a 'one -'
+
     : An undo keeps an object that another manifest has taken over.
     begin; site 'a a one 3001'; sed -i /^removed/d site.hcl; exits 0 apply
     site 'b b one 3001'; sed -i /^removed/d site.hcl; exits 0 apply

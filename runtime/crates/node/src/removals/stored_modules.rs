@@ -10,7 +10,7 @@ use private_directory::Durability;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 use runtime_state::StateView;
-use runtime_state::undo_logs::failed;
+use runtime_state::undo_logs::{UndoLogs, failed};
 
 use crate::admission;
 use crate::admission::{AdmissionError, AdmittedBundle, AdmittedModule};
@@ -84,12 +84,22 @@ pub(crate) fn write_file(directory: &Path, name: &str, bytes: &[u8]) -> Result<(
     Ok(write().map_err(failed("write", &path))?)
 }
 
-/// Removes the modules that no record names.
+/// Removes the modules that no record and no undo log names.
 pub(crate) fn prune(view: &StateView, state: &Path) -> Result<(), NodeError> {
     for entry in fs::read_dir(state.join(MODULES_DIRECTORY)).into_iter().flatten().flatten() {
-        if !view.names_component(&entry.file_name().to_string_lossy())? {
+        let digest = entry.file_name().to_string_lossy().into_owned();
+        if !view.names_component(&digest)? && !is_needed_by_undo(&digest, state)? {
             fs::remove_file(entry.path()).map_err(failed("remove", &entry.path()))?;
         }
     }
     Ok(())
+}
+
+fn is_needed_by_undo(hex_digest: &str, state: &Path) -> Result<bool, NodeError> {
+    for log in UndoLogs::of(state)?.list().iter().rev() {
+        if log.read()?.compared_modules().any(|digest| digest.ends_with(hex_digest)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
