@@ -59,7 +59,7 @@ fn selected_provider_converges_resource() {
     fs::write(node.path("site/stamp"), "stamped\n").unwrap();
     node.compile(
         "site",
-        &options("label = \"a label\"\n    stamp = \"stamp\"\n    note = \"a note\""),
+        &options("label = \"a label\"\n    stamp = \"./stamp\"\n    note = \"a note\""),
     );
     let plan = node.noop("site");
     let it = of(&plan, "gadget.it");
@@ -214,8 +214,8 @@ fn invalid_provider_options_are_rejected() {
     assert!(message.contains("names of the same attribute"), "{message}");
     let message = compile_error(&options("stamp = facts.hostname"));
     assert!(message.contains("`stamp` must be known on the controller"), "{message}");
-    let message = compile_error(&options("stamp = \"missing\""));
-    assert!(message.contains("cannot read the file `missing`"), "{message}");
+    let message = compile_error(&options("stamp = \"./missing\""));
+    assert!(message.contains("cannot read the file `./missing`"), "{message}");
     let message = compile_error(&manifest("  shelv {}\n"));
     assert!(
         message.contains("the resource type `gadget` has no block `shelv`")
@@ -264,7 +264,7 @@ fn unsupported_state_fails_selected_provider() {
 fn provider_options_can_be_deferred() {
     let node = node();
     fs::write(node.path("site/stamp"), "stamped\n").unwrap();
-    node.compile("site", &options("label = \"on ${facts.hostname}\"\n    stamp = \"stamp\""));
+    node.compile("site", &options("label = \"on ${facts.hostname}\"\n    stamp = \"./stamp\""));
     let report = node.apply("site");
     assert_eq!(of(&report, "gadget.it").outcome, Outcome::Changed, "{report:?}");
     assert_eq!(

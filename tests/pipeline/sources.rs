@@ -86,7 +86,7 @@ resource "multi_asset" "it" {
   path           = "/srv/it"
   first          = "URL"
   first_checksum = "SUM"
-  second         = "file"
+  second         = "./file"
   note           = "from text\n"
 }
 "#;
@@ -104,6 +104,15 @@ fn deferred_resource_includes_its_sources() {
     let waits = SOUND.replace("from text", "on ${facts.os.id}");
     assert_eq!(fixture.keep(&waits), [fixture.body.as_str(), "from a file\n", "on testos\n"]);
     assert_eq!(fixture.server.requests().len(), 1);
+}
+
+#[test]
+fn foreign_module_gets_only_marked_file() {
+    let fixture = DownloadFixture::new();
+    let unmarked = SOUND.replace("./file", "file");
+    for manifest in [unmarked.replace("from text", "on ${facts.os.id}"), unmarked] {
+        assert!(fixture.refusal(&manifest).contains("write `./file`"));
+    }
 }
 
 #[test]
@@ -145,7 +154,7 @@ resource "file" "b" {
     assert!(with(another).contains("the URL is not allowed"));
     let forgets = r#"resource "multi_asset" "other" {
   path   = "/srv/other"
-  second = "file"
+  second = "./file"
   slip   = "forgets"
 }"#;
     assert!(with(forgets).contains("requests the asset `second`, but omits it in `validate`"));
@@ -186,7 +195,7 @@ fn wrong_checksum_reports_actual_digest() {
         text.contains(&format!("the actual checksum is {}", AssetDigest::of(b"other bytes\n"))),
         "{text}"
     );
-    let local = SOUND.replace("URL", "file");
+    let local = SOUND.replace("URL", "./file");
     let text = fixture.refusal(&local);
     assert!(text.contains("does not match its checksum"), "{text}");
     // If the resource is compiled on the node, the host checks the checksum itself. It knows the
@@ -232,7 +241,7 @@ fn refused_source_names_allowing_option() {
     );
 
     fixture.node.write("shared", "from elsewhere\n");
-    let outside = SOUND.replace("\"file\"", "\"../shared\"");
+    let outside = SOUND.replace("./file", "./../shared");
     let text = fixture.refusal(&outside);
     let directory = fixture.node.directory().display().to_string();
     assert!(text.contains(&format!("`allow_sources = [\"{directory}\"]`")), "{text}");
@@ -244,9 +253,9 @@ fn refused_source_names_allowing_option() {
 #[test]
 fn all_source_errors_are_reported() {
     let fixture = DownloadFixture::answering(|_, _| Reply::status(404));
-    let text = fixture.refusal(&SOUND.replace("\"file\"", "\"missing\""));
+    let text = fixture.refusal(&SOUND.replace("./file", "./missing"));
     assert!(text.contains("the server returned status 404"), "{text}");
-    assert!(text.contains("cannot read the file `missing`"), "{text}");
+    assert!(text.contains("cannot read the file `./missing`"), "{text}");
 }
 
 #[test]

@@ -201,7 +201,7 @@ impl Case {
             .map(|list| runtime_language::literal::quoted(&Value::from(list).to_string()));
         let digests = world::canary_digests();
         Some(format!(
-            "resource \"scripted\" \"cell{cell}\" {{\n  effects = {effects}\n  calls = {calls}\n  digests = \"{digests}\"\n  archive = \"members.tar\"\n  secret = secret(\"token\")\n}}\n"
+            "resource \"scripted\" \"cell{cell}\" {{\n  effects = {effects}\n  calls = {calls}\n  digests = \"{digests}\"\n  archive = \"./members.tar\"\n  secret = secret(\"token\")\n}}\n"
         ))
     }
 

@@ -382,8 +382,9 @@ fn asset_of_module_confirms_no_guess() {
     let sees_digest = |content: &str| {
         let observe =
             json!([["apply", "files#[method]object.observe", ["bytes:/data/0/app/key", 1], 1]]);
-        let more =
-            format!("archive = \"guess\"\ndigests = \"{digest}\"\nmeta {{ require = [file.key] }}");
+        let more = format!(
+            "archive = \"./guess\"\ndigests = \"{digest}\"\nmeta {{ require = [file.key] }}"
+        );
         let effects = [effect("path", "/data/0/app/key", &["read"])];
         let manifest = file("key", &format!("content = {content}"))
             + &scripted(&effects, &observe, &json!({}), &more);

@@ -278,6 +278,16 @@ impl DeclaredAttributes {
         value.is_some_and(|(value, _)| value.marks().taint() == Taint::Host)
     }
 
+    /// Returns true if the manifest itself calls the attribute at `path` a source. A flag or an alias is the choice of the module.
+    pub(super) fn is_spelled_source(&self, path: &str) -> bool {
+        let Ok(path) = path.parse::<AttributePath>() else { return false };
+        let has_one_name = |part| {
+            self.for_part(part).descriptor("source").is_ok_and(|known| known.aliases.is_empty())
+        };
+        path.name.as_deref() == Some("source")
+            && self.declaration().part(&path).is_some_and(has_one_name)
+    }
+
     /// Returns the value at an attribute path.
     pub(super) fn read_path(&self, path: &str) -> Result<Option<Json>, ParameterError> {
         let path: AttributePath = path.parse().map_err(|_| ParameterError::Unknown)?;

@@ -200,7 +200,7 @@ impl<'c> Compilation<'c> {
             }
             RequestedContent::Local(path) => {
                 self.require_declared(request, "file", path)?;
-                self.local_origin(path, &span)?
+                self.local_origin(&request.attribute, path, &span)?
             }
             RequestedContent::Url(address) => {
                 self.require_declared(request, "URL", address)?;
@@ -238,17 +238,28 @@ impl<'c> Compilation<'c> {
             .broken(format!("requests the {kind} `{source}`, which its declaration does not name")))
     }
 
-    /// Returns a file that is named at `span`.
+    /// Returns the file that `attribute` names at `span`.
     pub(super) fn local_origin(
         &self,
+        attribute: &str,
         path: &str,
         span: &SourceSpan,
     ) -> Result<AssetOrigin, NotCompiled> {
+        let is_marked =
+            path.starts_with("./") || self.attributes.is_spelled_source(&self.path(attribute));
+        if self.is_foreign() && !is_marked {
+            let path = host_access::text::escape(path);
+            let summary =
+                format!("a third-party module asks for `{path}` as a file of the project");
+            let hint = format!("if the module may read that file, write `./{path}`");
+            return self.report(Diagnostic::error(span, summary).hint(hint));
+        }
+
         let located = self.compiler.manifest().resolve_path(path, span);
         // A directory may contain any file, so no fact selects one.
         let is_constant = || matches!(self.attributes.value("source"), Ok(Some((value, _))) if value.marks().taint() == Taint::None);
         located
-            .map(if self.fills_directory && is_constant() {
+            .map(if self.fills_directory && attribute == "source" && is_constant() {
                 AssetOrigin::Directory
             } else {
                 AssetOrigin::Local
@@ -259,6 +270,13 @@ impl<'c> Compilation<'c> {
                         .label(error.describe()),
                 )
             })
+    }
+
+    fn is_foreign(&self) -> bool {
+        match &self.provider {
+            Some(OptionsBlock { provider, .. }) => !provider.is_builtin(),
+            None => !self.compiler.modules[&self.declaration.id.type_name].is_builtin(),
+        }
     }
 
     /// Returns the text of an attribute as content. An error about sensitive text omits its

@@ -121,7 +121,7 @@ impl Compilation<'_> {
         let origin = if is_address(&text) {
             AssetOrigin::Url(text)
         } else {
-            self.local_origin(&text, &span)?
+            self.local_origin(&name, &text, &span)?
         };
         let pending = PendingAsset { name, origin, checksum, checksum_error: None, span };
         self.compiler.check_pending(&self.declaration.id, &pending).ok_or(NotCompiled::Reported)?;
