@@ -35,9 +35,6 @@ const SOCKET_DIRECTORIES: [&str; 9] = [
 /// Root in a container has the user id 0 of the node. A local user can pass it a descriptor of `/`.
 const CONTAINERS_ARE_OPEN: &str = "its containers can send data to any server, have no limits, and become root if a local user helps them";
 
-/// `mount`, `useradd` and most daemons follow each link that belongs to root.
-const LINKS_MAY_LEAD_TO_ROOT: &str = "may become root, because programs of root follow its links";
-
 /// A rule is for a module, whichever manifest uses it.
 const MANIFESTS_SHARE_PATHS: &str =
     "each manifest may get the secrets that others write to these paths";
@@ -49,8 +46,8 @@ pub struct Reach {
     users: BTreeSet<String>,
     /// The right that makes the module as powerful as root, if it is not that of a program.
     cause: Option<String>,
-    /// True if the module chooses where its links lead. Only `runtime` distrusts them, and no other program of root.
-    makes_links: bool,
+    /// The reason why a program of root may work for the module, although no right says so.
+    indirect_way: Option<&'static str>,
     reads_secret_files: bool,
     /// Further things that an owner would not expect of its first word.
     remarks: Vec<&'static str>,
@@ -112,7 +109,7 @@ impl Reach {
 
     /// Returns true if the module can act as no user, redirect no program, and read no file with a secret.
     pub fn is_contained(&self) -> bool {
-        self.users.is_empty() && !self.makes_links && !self.reads_secret_files
+        self.users.is_empty() && self.indirect_way.is_none() && !self.reads_secret_files
     }
 
     /// Returns true if the module is as powerful as root.
@@ -180,13 +177,32 @@ impl Reach {
                 .filter(|(holds, _)| *holds)
                 .map(|(_, remark)| remark)
                 .collect(),
-            makes_links: files.links && !files.write.is_empty(),
+            indirect_way: indirect_way_to_root(grant),
             reads_secret_files: !files.secrets.is_empty() || (is_confined && mounts_secrets),
             changes_server: has_server
                 || objects.requests.get("change").is_some_and(|patterns| !patterns.is_empty()),
             can_change_server_in_plan: (has_server && commands(objects, "query").next().is_some())
                 || has_unsafe_read,
         }
+    }
+}
+
+fn indirect_way_to_root(grant: &Grant) -> Option<&'static str> {
+    let files = &grant.files;
+    let has_temporary_files = files.read.iter().chain(&files.write).any(|pattern| {
+        [&b"/tmp"[..], b"/var/tmp"].into_iter().any(|directory| {
+            !pattern.is_exact()
+                && pattern.touches_beneath(directory)
+                && !is_beneath(&pattern.literal_directory(), directory)
+        })
+    });
+
+    if files.links && !files.write.is_empty() {
+        Some("programs of root follow its links")
+    } else if has_temporary_files && !grant.builtin {
+        Some("programs of root keep their temporary files in its paths")
+    } else {
+        None
     }
 }
 
@@ -318,7 +334,7 @@ impl fmt::Display for Reach {
         let users: Vec<String> = self.users.iter().map(|user| escape(user)).collect();
         match users.join(", ").as_str() {
             "root" => f.write_str("root")?,
-            _ if self.makes_links => f.write_str(LINKS_MAY_LEAD_TO_ROOT)?,
+            _ if let Some(way) = self.indirect_way => write!(f, "may become root, because {way}")?,
             "" => f.write_str("contained")?,
             users => write!(f, "acts as {users}")?,
         }
@@ -326,7 +342,7 @@ impl fmt::Display for Reach {
         if let Some(cause) = &self.cause {
             write!(f, ", because {cause}")?;
         }
-        if self.makes_links && !self.is_root() && !users.is_empty() {
+        if self.indirect_way.is_some() && !self.is_root() && !users.is_empty() {
             write!(f, "; acts as {}", users.join(", "))?;
         }
         self.remarks.iter().try_for_each(|remark| write!(f, "; {remark}"))?;
@@ -400,11 +416,22 @@ mod tests {
         let files = "files {\nwrite = [\"/srv/app/**\"]\nlinks = true\n}\n";
         let program = "processes {\nrun = [[\"/usr/bin/make\"]]\nusers = [\"app\"]\n}";
 
-        assert!(reach(files, "").starts_with(LINKS_MAY_LEAD_TO_ROOT));
+        assert!(reach(files, "").starts_with("may become root"));
         assert_eq!(
             reach(&format!("{files}{program}"), ""),
-            format!("{LINKS_MAY_LEAD_TO_ROOT}; acts as app")
+            "may become root, because programs of root follow its links; acts as app"
         );
+    }
+
+    #[test]
+    fn foreign_module_with_temporary_files_is_not_contained() {
+        for (pattern, is_contained) in
+            [("/tmp/**", false), ("/t*/**", false), ("/var/tmp/a*", false), ("/tmp/app/**", true)]
+        {
+            let mut grant = Grant::none();
+            grant.files.read = vec![pattern.parse().unwrap()];
+            assert_eq!(Reach::of(&grant).is_contained(), is_contained, "{pattern}");
+        }
     }
 
     #[test]
