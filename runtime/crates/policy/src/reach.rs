@@ -208,7 +208,10 @@ fn indirect_way_to_root(grant: &Grant) -> Option<&'static str> {
 
 fn has_any_host(request: &RequestPattern) -> bool {
     let origin = request.origin().as_str();
-    origin == "*" || origin.contains("://*:")
+    let host = origin.split_once("://").map_or(origin, |(_, rest)| rest);
+    let host = host.rsplit_once(':').map_or(host, |(host, _)| host);
+    // Anybody can register a name that matches, unless it ends with a whole domain.
+    host.rsplit_once('*').is_some_and(|(_, end)| end.matches('.').count() < 2)
 }
 
 fn commands<'a>(
@@ -440,6 +443,10 @@ mod tests {
             ("*", true),
             ("http://*/**", true),
             ("https://*:8443/api", true),
+            ("http://**/**", true),
+            ("http://*.*/**", true),
+            ("https://*.com/**", true),
+            ("https://example.org:*/**", false),
             ("https://*.example.org/**", false),
         ] {
             let reach = reach(&format!("http {{ read = [\"GET {url}\"] }}"), "");
