@@ -14,7 +14,8 @@ docker run -d --name open -p 81:80 busybox /bin/busybox sleep 999
 echo 'role "firewall" {}' > other.hcl; exits 2 plan other.hcl; grep '81/tcp to everybody, past the firewall; write `127.0.0.1:81:80`' output
 echo 'role "firewall" { open = { a = { port = 81, from = ["10.0.0.9"] } } }' > other.hcl; exits 1 apply other.hcl --undo-on-failure; grep 'can restrict the port 81' output
 docker run -d --name crashing --restart always busybox /bin/busybox false
-eventually 'runtime status | grep -q "keeps restarting"'; status 1 'crashing keeps restarting'
+# Between two crashes, the container runs for a moment.
+eventually 'code=0; runtime status > output || code=$?; grep -q "crashing keeps restarting" output'; test $code = 1
 
 docker rm -f old new open crashing
 change 'role "docker"' 'resource "container" "app" {\nname = "app"\nimage = "busybox"\ncommand = ["/bin/busybox", "sleep", "999"]\noptions = ["--stop-timeout=0"]\n}\n&'
