@@ -80,13 +80,26 @@ fn guest_exports_only_own_secret() {
     assert_eq!(of(&report, "file.reader").outcome, Outcome::Changed, "{report:?}");
     assert_eq!(node.read("/srv/reader"), VALUE);
     assert!(!format!("{report:?}").contains("Zq7#"));
-    let error =
-        node.try_compile("site", &(secretly("name-secret@resolve-export") + reads)).unwrap_err();
-    let message = error_message(&error);
+
+    node.compile("site", &(secretly("name-secret@resolve-export") + reads));
+    let _ = node.apply("site");
+    assert_eq!(node.read("/srv/reader"), VALUE, "the declared value counts");
+
+    let undeclared = manifest("name-secret@resolve-export") + reads;
+    let message = error_message(&node.try_compile("site", &undeclared).unwrap_err());
     assert!(
         message.contains("uses the slot `file.apart/content`, which it did not receive"),
         "{message}"
     );
+}
+
+#[test]
+fn output_of_guest_selects_no_secret() {
+    let picks = "resource \"file\" \"reader\" {\n  path    = \"/srv/reader\"\n  content = { a = sensitive(\"one\") }[hostile.it.stamp]\n}\n";
+
+    let error = node().try_compile("site", &(manifest("observe@check") + picks)).unwrap_err();
+
+    assert!(error_message(&error).contains("selects a sensitive value"), "{error:?}");
 }
 
 #[test]

@@ -105,7 +105,7 @@ fn deferred_alias_uses_canonical_name() {
             + &it("b", "content = all_types.a.state")),
     );
     assert_all(&node.apply("site"), Outcome::Changed);
-    assert_eq!(node.read("/srv/b"), "present");
+    assert_eq!(node.read("/srv/b"), "there", "a foreign module cannot change a declared value");
 }
 
 #[test]

@@ -8,7 +8,6 @@ use runtime_engine::{DefinitionError, Module, Parameters};
 use runtime_language::value::{Marks, Taint};
 use runtime_model::description::Output;
 use runtime_model::ids::ResourceId;
-use serde_json::Value as Json;
 
 use super::Compiler;
 use super::attributes::DeclaredAttributes;
@@ -42,7 +41,9 @@ impl Exports for ExportScope {
         }
         let Some(canonical) = exported.map(|found| &found.name) else {
             let mut marks = marks_of(resource, output);
-            marks.join(&Marks::tainted(compiler.evaluation.taint(&[])));
+            let taint =
+                if module.is_builtin() { compiler.evaluation.taint(&[]) } else { Taint::Host };
+            marks.join(&Marks::tainted(taint));
             return Ok(ExportedValue::Deferred(marks));
         };
         let attributes = DeclaredAttributes::new(self.clone(), resource.clone(), stack.clone());
@@ -52,7 +53,14 @@ impl Exports for ExportScope {
             canonical,
             Rc::clone(&attributes) as Rc<dyn Parameters>,
         );
+
+        // Like a host, a foreign module could lie. So it cannot change a declared value, and its defaults select nothing.
+        let declared = (!module.is_builtin()).then(|| attributes.read(canonical));
+        if matches!(declared, Some(Ok(None))) {
+            marks.join(&Marks::tainted(Taint::Host));
+        }
         marks.join(&attributes.marks());
+
         match resolved {
             Err(error @ DefinitionError::Call(_)) => Err(export_error(resource, canonical, &error)),
             _ if attributes.has_failed() => Err(ExportReadError::Reported),
@@ -60,17 +68,7 @@ impl Exports for ExportScope {
                 Ok(ExportedValue::Deferred(marks))
             }
             Ok(json) => {
-                // Like a host, a foreign module could lie, to select a file, a URL or a secret.
-                let is_declared =
-                    || attributes.read(canonical).is_ok_and(|it| it.as_ref() == Some(&json));
-                if !module.is_builtin()
-                    && canonical != "ensure"
-                    && has_text(&json)
-                    && !is_declared()
-                {
-                    marks.join(&Marks::tainted(Taint::Host));
-                }
-
+                let json = if let Some(Ok(Some(declared))) = declared { declared } else { json };
                 let value = attributes
                     .reveal(&json)
                     .map_err(|error| export_error(resource, canonical, &error))?;
@@ -79,10 +77,6 @@ impl Exports for ExportScope {
             Err(error) => Err(export_error(resource, canonical, &error)),
         }
     }
-}
-
-fn has_text(value: &Json) -> bool {
-    value.is_string() || value.is_array() || value.is_object()
 }
 
 fn export_error(

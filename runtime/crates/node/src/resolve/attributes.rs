@@ -144,6 +144,12 @@ impl NodeScope for AttributeScope {
             attribute,
             Rc::clone(&parameters) as Rc<dyn Parameters>,
         );
+        // A foreign module cannot change a declared value.
+        let declared = if self.0.module(id).is_builtin() {
+            None
+        } else {
+            parameters.read(attribute).ok().flatten()
+        };
         self.0.reading.borrow_mut().pop();
 
         let json = match read {
@@ -152,7 +158,7 @@ impl NodeScope for AttributeScope {
             }
             read => read.map_err(|error| parameters.to_resolve_error(error).message)?,
         };
-        let value = slots::reveal(&json, &parameters.slots());
+        let value = slots::reveal(&declared.unwrap_or(json), &parameters.slots());
         let value = value.map_err(|error| format!("cannot read `{id}.{attribute}`: {error}"))?;
         // The module may have derived the export from a sensitive value, so the export is
         // sensitive too.
