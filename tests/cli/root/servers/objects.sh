@@ -210,6 +210,11 @@ scenario() {
     echo '[ $1 != PUT/z ] || { until [ -e 3001/a ]; do sleep 0.1; done; sleep 2; sed -i s/-/precious/ 3001/a; false; }' > hook
     exits 1 apply --undo-on-failure; holds a 'one precious'
 
+    : An undo keeps an object that a later version of the module has applied.
+    begin; site 'a a one 3001'; exits 0 apply
+    mv policy.hcl old_policy; cp with_password.wasm object.wasm; suggest; cat old_policy >> policy.hcl; exits 0 apply
+    exits 3 undo; holds a 'one -'
+
     : An undo that cannot bring the old object back keeps the new one.
     begin; cp with_password.wasm object.wasm
     site 'a a one 3001'; suggest; exits 0 apply

@@ -194,7 +194,16 @@ impl Work for Undoing<'_> {
         match self.selection.cause {
             UndoCause::LockOut => {}
             _ if self.selection.newer.is_some() => {
-                drift::keep_changed_objects(&mut undo, &session.context, state_dir);
+                let owner = &self.selection.target.header.owner;
+                let recorded_module = |id: &ResourceId| {
+                    Ok(session.state.view().recorded(owner, id)?.map(|record| record.component))
+                };
+                drift::keep_changed_objects(
+                    &mut undo,
+                    &session.context,
+                    state_dir,
+                    recorded_module,
+                );
             }
             _ => drift::keep_other_objects(&mut undo, &session.context, state_dir),
         }
