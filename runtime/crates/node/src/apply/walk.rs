@@ -250,15 +250,18 @@ enum JobInput {
 }
 
 /// Returns the files of which a resource changes only a part. Others may change another part, but
-/// not at the same time. Also returns its users, because a change of an account can delete the account's files.
+/// not at the same time. Also returns its users, because a change of an account can delete the account's files,
+/// and its firewall tables, because each change loads the whole table.
 fn edited_objects(catalog: &Catalog, index: usize) -> impl Iterator<Item = &Key> {
     let Resource { claims, effects, .. } = &catalog.resources[index];
-    let users = effects.iter().filter(|effect| owns_files(&effect.domain));
+    let shared = effects
+        .iter()
+        .filter(|effect| owns_files(&effect.domain) || effect.domain == Domain::Firewall.as_str());
     claims
         .iter()
         .filter(|claim| claim.is_on_part_of_file() || claim.qualifier == DIRECTORY_QUALIFIER)
         .map(|claim| &claim.key)
-        .chain(users.map(|effect| &effect.key))
+        .chain(shared.map(|effect| &effect.key))
 }
 
 /// Progress of the resources that change parts of one file.
