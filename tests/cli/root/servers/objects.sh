@@ -212,8 +212,13 @@ scenario() {
 
     : An undo keeps an object that a later version of the module has applied.
     begin; site 'a a one 3001'; exits 0 apply
-    mv policy.hcl old_policy; cp with_password.wasm object.wasm; suggest; cat old_policy >> policy.hcl; exits 0 apply
+    cp object.wasm first.wasm; mv policy.hcl old_policy; cp with_password.wasm object.wasm; suggest; cat old_policy >> policy.hcl; exits 0 apply
     exits 3 undo; holds a 'one -'
+
+    : So does an undo after that of the upgrade, which reverts the records.
+    begin; cp first.wasm object.wasm; site 'a a one 3001'; suggest; exits 0 apply; mv policy.hcl old_policy; cp with_password.wasm object.wasm
+    site 'a a one 3001' 'b b one 3001'; suggest; cat old_policy >> policy.hcl; exits 0 apply
+    exits 0 undo; exits 3 undo; holds a 'one -'
 
     : An undo that cannot bring the old object back keeps the new one.
     begin; cp with_password.wasm object.wasm

@@ -3,12 +3,12 @@
 #![expect(clippy::disallowed_methods, reason = "the program's own state directory")]
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::Path;
+use std::{fs, io};
 
 use private_directory::Durability;
 use runtime_model::digest::ComponentDigest;
-use runtime_model::ids::TypeName;
+use runtime_model::ids::{OwnerName, TypeName};
 use runtime_state::StateView;
 use runtime_state::undo_logs::{UndoLogs, failed};
 
@@ -21,6 +21,10 @@ use crate::request::NodeRequest;
 /// Directory in the state directory. Each file has the digest of its component as name.
 const MODULES_DIRECTORY: &str = "modules";
 
+/// Directory in the state directory. For each type of each manifest, a file has the digest that the last apply has brought.
+/// Only that version may know the id of an object, or that it holds data. The records cannot tell, since an undo reverts them.
+const VERSIONS_DIRECTORY: &str = "last-modules";
+
 /// Adds the stored modules of the types that the bundle no longer has, as far as the policy allows
 /// them.
 pub(crate) fn load(
@@ -32,7 +36,9 @@ pub(crate) fn load(
     if !state.join(MODULES_DIRECTORY).exists() {
         return Ok(());
     }
-    for (id, digest) in view.deleting_components(&admitted.catalog.owner)? {
+    let owner = &admitted.catalog.owner;
+    for (id, recorded) in view.deleting_components(owner)? {
+        let digest = last_version(owner, &id.type_name, state)?.unwrap_or(recorded);
         if !admitted.modules.contains_key(&id.type_name)
             && let Some(module) = read(&id.type_name, digest, context, state)
         {
@@ -40,6 +46,25 @@ pub(crate) fn load(
         }
     }
     Ok(())
+}
+
+/// Returns the digest of the module that the last apply of `owner` has brought for a type. `None` for a built-in type,
+/// and in the state of an older version.
+pub(crate) fn last_version(
+    owner: &OwnerName,
+    name: &TypeName,
+    state: &Path,
+) -> Result<Option<ComponentDigest>, NodeError> {
+    let path = state.join(VERSIONS_DIRECTORY).join(version_file_name(owner, name));
+    let digest = match fs::read_to_string(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        text => text.and_then(|text| text.parse().map_err(io::Error::other)),
+    };
+    Ok(Some(digest.map_err(failed("read", &path))?))
+}
+
+fn version_file_name(owner: &OwnerName, name: &TypeName) -> String {
+    format!("{name}@{owner}")
 }
 
 /// Returns a stored module, unless it is missing or the policy refuses it.
@@ -62,13 +87,21 @@ pub(crate) fn store(
 ) -> Result<(), NodeError> {
     let catalog = &admitted.catalog;
     let declared = catalog.resources.iter().filter(|resource| !resource.is_removal);
-    let digests: BTreeSet<ComponentDigest> =
-        declared.map(|resource| catalog.modules[&resource.id.type_name].component).collect();
+    let names: BTreeSet<&TypeName> = declared.map(|resource| &resource.id.type_name).collect();
+
     let directory = state.join(MODULES_DIRECTORY);
-    for digest in digests.into_iter().filter(|digest| builtins.with_digest(digest).is_none()) {
+    for name in names {
+        let digest = catalog.modules[name].component;
+        if builtins.with_digest(&digest).is_some() {
+            continue;
+        }
         if !directory.join(digest.hex()).exists() {
             let bytes = admitted.bundle.component(digest).map_err(AdmissionError::from)?;
             write_file(&directory, &digest.hex(), &bytes)?;
+        }
+        if last_version(&catalog.owner, name, state).ok().flatten() != Some(digest) {
+            let file_name = version_file_name(&catalog.owner, name);
+            write_file(&state.join(VERSIONS_DIRECTORY), &file_name, digest.to_string().as_bytes())?;
         }
     }
     Ok(())
@@ -78,7 +111,7 @@ pub(crate) fn store(
 pub(crate) fn write_file(directory: &Path, name: &str, bytes: &[u8]) -> Result<(), NodeError> {
     let path = directory.join(name);
     let write = || {
-        private_directory::create_private(directory).map_err(std::io::Error::other)?;
+        private_directory::create_private(directory).map_err(io::Error::other)?;
         private_directory::replace(&path, bytes, 0o600, Durability::Synced)
     };
     Ok(write().map_err(failed("write", &path))?)

@@ -13,9 +13,8 @@ use runtime_engine::{
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Claim;
 use runtime_model::description::CONFIGURATION_BLOCK;
-use runtime_model::digest::{AssetDigest, ComponentDigest};
-use runtime_model::ids::ResourceId;
-use runtime_state::StoreError;
+use runtime_model::digest::AssetDigest;
+use runtime_model::ids::{OwnerName, ResourceId};
 use runtime_state::journal::ResourceRecord;
 use serde_json::Value as Json;
 
@@ -34,16 +33,17 @@ pub(crate) fn digest_of_observed(observed: &CanonicalJson) -> String {
 
 /// Has `undo` keep each object that differs from what the run has left.
 ///
-/// It also keeps an object whose `recorded_module` is another version. Only that one may know its id, or that it holds data.
+/// It also keeps an object if `owner` has applied another version of its module since.
 pub(super) fn keep_changed_objects(
     undo: &mut Undo,
     context: &RunContext,
     state_dir: &Path,
-    recorded_module: impl Fn(&ResourceId) -> Result<Option<ComponentDigest>, StoreError>,
+    owner: &OwnerName,
 ) {
     undo.keep_drifted_objects(|change| {
-        let recorded = recorded_module(&change.resource.parse().ok()?).ok()?;
-        if recorded.is_some_and(|digest| digest.to_string() != change.module.digest) {
+        let id: ResourceId = change.resource.parse().ok()?;
+        let last = stored_modules::last_version(owner, &id.type_name, state_dir).ok()?;
+        if last.is_some_and(|digest| digest.to_string() != change.module.digest) {
             return None;
         }
         first_drift(context, state_dir, change, ChangedObject::drift)

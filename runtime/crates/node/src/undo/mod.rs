@@ -195,15 +195,7 @@ impl Work for Undoing<'_> {
             UndoCause::LockOut => {}
             _ if self.selection.newer.is_some() => {
                 let owner = &self.selection.target.header.owner;
-                let recorded_module = |id: &ResourceId| {
-                    Ok(session.state.view().recorded(owner, id)?.map(|record| record.component))
-                };
-                drift::keep_changed_objects(
-                    &mut undo,
-                    &session.context,
-                    state_dir,
-                    recorded_module,
-                );
+                drift::keep_changed_objects(&mut undo, &session.context, state_dir, owner);
             }
             _ => drift::keep_other_objects(&mut undo, &session.context, state_dir),
         }
