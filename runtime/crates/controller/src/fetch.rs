@@ -190,7 +190,13 @@ fn copy_repository(
     let staging = tempfile::Builder::new().prefix(".new-").tempdir_in(&copies).map_err(io)?;
     let clone = staging.path().join("git");
     let new = staging.path().join("files");
-    git(&["clone", "--quiet", "--bare", "--", &repository.url, &clone.to_string_lossy()])?;
+    if repository.is_local() {
+        git(&["clone", "--quiet", "--bare", "--", &repository.url, &clone.to_string_lossy()])?;
+    } else {
+        // git would take `host:path` for a directory, if its working directory had one of that name.
+        let empty = staging.path().to_string_lossy();
+        git(&["-C", &empty, "clone", "--quiet", "--bare", "--", &repository.url, "git"])?;
+    }
     let name = match (locked, &repository.reference) {
         (Some(locked), _) => &locked.commit,
         (None, Some(name)) => name,
