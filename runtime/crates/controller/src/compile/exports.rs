@@ -54,9 +54,9 @@ impl Exports for ExportScope {
             Rc::clone(&attributes) as Rc<dyn Parameters>,
         );
 
-        // Like a host, a foreign module could lie. So it cannot change a declared value, and its defaults select nothing.
+        // Like a host, a foreign module could lie. Even a declared value passes through the type that the module describes.
         let declared = (!module.is_builtin()).then(|| attributes.read(canonical));
-        if matches!(declared, Some(Ok(None))) {
+        if !module.is_builtin() {
             marks.join(&Marks::tainted(Taint::Host));
         }
         marks.join(&attributes.marks());
