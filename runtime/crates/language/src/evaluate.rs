@@ -449,7 +449,7 @@ impl Evaluator<'_> {
                 Ok(self.export(resource, name, span)?.marked(of.own_marks()))
             }
             ValueData::Deferred(_) => {
-                check_part(&of, self.scope.taint(&[]), span)?;
+                check_part(&of, self.taint_of_deferred(&of), span)?;
                 let kind = ExpressionKind::Get {
                     of: Box::new(of.to_expression(span)),
                     name: name.to_owned(),
@@ -478,7 +478,7 @@ impl Evaluator<'_> {
         }
         match of.data() {
             ValueData::List(_) => check_part(&of, of.own_marks().taint(), span)?,
-            ValueData::Deferred(_) => check_part(&of, self.scope.taint(&[]), span)?,
+            ValueData::Deferred(_) => check_part(&of, self.taint_of_deferred(&of), span)?,
             _ => {}
         }
         let found = match (of.data(), at.data()) {

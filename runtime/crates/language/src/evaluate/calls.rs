@@ -222,13 +222,12 @@ impl Evaluator<'_> {
                 }
                 Ok(value) => {
                     let rest = &arguments[index + 1..];
-                    let is_tracked = self.scope.taint(&[]) != Taint::None;
+                    let deciding = self.taint_of_deferred(&value);
                     // The host decides whether this argument fails.
-                    if is_tracked {
+                    if deciding != Taint::None {
                         for fallback in rest.iter() {
-                            self.value(fallback).map_or(Ok(()), |fallback| {
-                                check_part(&fallback, self.scope.taint(&[]), span)
-                            })?;
+                            self.value(fallback)
+                                .map_or(Ok(()), |fallback| check_part(&fallback, deciding, span))?;
                         }
                     }
                     return check_selection(

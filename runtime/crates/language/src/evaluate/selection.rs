@@ -307,13 +307,15 @@ pub(super) fn check_jinja(
 }
 
 impl Evaluator<'_> {
+    /// Returns the taint of a value that only the node knows. A foreign module taints it even if the host is trusted.
+    pub(super) fn taint_of_deferred(&self, value: &Value) -> Taint {
+        self.scope.taint(&[]).max(value.marks().taint())
+    }
+
     /// Returns the taint of all that a failed expression reads. A host can make it fail by leaving
     /// out a fact.
     pub(super) fn taint_of_failed(&mut self, expression: &Expression) -> Taint {
         let highest = self.scope.taint(&[]);
-        if highest == Taint::None {
-            return highest;
-        }
         let mut taint = Taint::None;
         expression.walk(&mut |part| {
             taint = taint.max(match &part.kind {
