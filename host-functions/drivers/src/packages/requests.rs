@@ -14,11 +14,13 @@ pub fn query(subjects: &[PackageName]) -> AccessRequest {
         .needs_all(subjects.iter().map(read))
 }
 
+/// A tool of root unpacks the file, so only a module that may install the package can bring one.
 pub fn version_from(subject: &PackageName, file: Option<&AssetName>) -> AccessRequest {
     let read = |name: &AssetName| Permission::Asset { name: name.clone(), usage: AssetUse::Read };
     AccessRequest::new("packages.version-from", Operation::Content, subject.name.as_str())
         .needs(package_permission("read", &subject.name))
         .needs_all(file.map(read))
+        .needs_all(file.map(|_| package_permission(PackageVerb::Install.as_str(), &subject.name)))
 }
 
 pub fn index(manager: PackageManager) -> AccessRequest {

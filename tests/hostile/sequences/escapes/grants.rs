@@ -273,6 +273,20 @@ fn module_declares_no_output() {
 }
 
 #[test]
+fn module_without_grant_has_no_package_file_unpacked() {
+    let subject = json!({ "name": "demo", "architecture": null });
+    let read = json!({ "domain": "package", "key": "bytes:demo", "actions": ["read"] });
+    let inspect =
+        call("packages#version-from", &["apt".into(), subject, json!({ "File": "ASSET" })], 1);
+    let case = case(Mounts::None, [Action::Effect(read), inspect]);
+
+    let applied = World::of(&case).apply(&case.manifest(0), "-v");
+
+    assert_contains(&applied, "`install`");
+    assert!(!applied.to_string().contains("dpkg-deb"), "{applied}");
+}
+
+#[test]
 fn link_widens_no_tree_of_module() {
     let path = Value::from("bytes:/data/0/app/own/up/spare/new");
     let tree = json!({ "domain": "path", "key": "bytes:/data/0/app/own/up/**", "actions": ["read", "write"] });
