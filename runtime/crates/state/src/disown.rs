@@ -100,22 +100,29 @@ impl StateView {
         owner: &OwnerName,
         object: &ClaimedObject,
     ) -> Result<bool, StoreError> {
+        let is_on_object =
+            |held: &HeldClaim| held.claim.domain == object.domain && held.claim.key == object.key;
+        Ok(self.disowned_claims(owner, None)?.iter().any(is_on_object))
+    }
+
+    /// Returns the claims that `owner` has disowned in the runs that are still recorded, or only in those `after` a run.
+    pub fn disowned_claims(
+        &self,
+        owner: &OwnerName,
+        after: Option<&RunId>,
+    ) -> Result<Vec<HeldClaim>, StoreError> {
         let failed = self.failed("read the journal");
-        let sql = "SELECT detail FROM events JOIN runs USING (run) WHERE runs.owner = ?1 AND event = ?2 AND detail IS NOT NULL";
+        let sql = "SELECT detail FROM events JOIN runs USING (run) WHERE runs.owner = ?1 AND event = ?2 AND detail IS NOT NULL \
+                   AND runs.sequence > coalesce((SELECT sequence FROM runs WHERE run = ?3), -1)";
         let mut statement = self.connection.prepare(sql).map_err(&failed)?;
-        let details = statement
-            .query_map(params![owner.as_str(), JournalEvent::Disowned.as_str()], |row| {
-                row.get::<_, String>(0)
-            });
-        for detail in details.map_err(&failed)? {
-            let held = serde_json::from_str::<HeldClaim>(&detail.map_err(&failed)?);
-            if held.is_ok_and(|held| {
-                held.claim.domain == object.domain && held.claim.key == object.key
-            }) {
-                return Ok(true);
-            }
+        let values =
+            params![owner.as_str(), JournalEvent::Disowned.as_str(), after.map(RunId::as_str)];
+
+        let mut claims = Vec::new();
+        for detail in statement.query_map(values, |row| row.get::<_, String>(0)).map_err(&failed)? {
+            claims.extend(serde_json::from_str::<HeldClaim>(&detail.map_err(&failed)?));
         }
-        Ok(false)
+        Ok(claims)
     }
 
     /// Returns what a disowning would remove. Writes nothing.

@@ -785,6 +785,15 @@ impl<'l> Selection<'l> {
             interrupted.as_ref(),
         );
 
+        let disowned =
+            view.disowned_claims(&self.target.header.owner, Some(&self.target.header.run))?;
+        let disowned: BTreeSet<_> = disowned.iter().map(|held| held.resource.to_string()).collect();
+        for step in undo.steps.iter_mut().filter(|step| step.is_change()) {
+            if disowned.contains(&step.resource) && self.cause != UndoCause::LockOut {
+                step.effect = StepEffect::Keep("it was disowned after the run".to_owned());
+            }
+        }
+
         let holdings = view.holdings(None, None)?;
         undo.keep_programs_of_shared_directories(|directory| {
             let holding = holdings.iter().find(|holding| {
