@@ -69,7 +69,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         path = pathlib.Path(port + self.path)
         if self.command != "GET" and subprocess.run(["sh", "hook", self.command + self.path]).returncode:
             return self.send_error(503)
-        found = path.read_text().split() if path.is_file() else None
+        found = path.read_text().split() if path.is_file() and not pathlib.Path("hidden").exists() else None
         if self.command == "PUT":
             new = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             found = found or [str(next(ids)), "-", "-"]
@@ -219,6 +219,18 @@ scenario() {
     begin; cp first.wasm object.wasm; site 'a a one 3001'; suggest; exits 0 apply; mv policy.hcl old_policy; cp with_password.wasm object.wasm
     site 'a a one 3001' 'b b one 3001'; suggest; cat old_policy >> policy.hcl; exits 0 apply
     exits 0 undo; exits 3 undo; holds a 'one -'
+
+    : Nothing deletes an object that the server has only hidden during a run.
+    begin; echo 90 one precious > 3001/a; site 'a a one 3001'; exits 0 apply
+    touch hidden; echo 'rm hidden' > hook; exits 0 apply; : > hook
+    site; exits 0 apply; holds a 'one precious'
+    begin; echo 90 one precious > 3001/a; site 'a a one 3001'; exits 0 apply
+    touch hidden; echo 'rm hidden' > hook; exits 0 apply; : > hook
+    exits 3 undo; holds a 'one precious'
+
+    : An undo keeps a disowned object.
+    begin; site 'a a one 3001'; exits 0 apply; runtime disown site --state-dir state
+    exits 3 undo; holds a 'one -'
 
     : An undo that cannot bring the old object back keeps the new one.
     begin; cp with_password.wasm object.wasm

@@ -136,7 +136,8 @@ impl ResourceTurn<'_> {
         // The steps of the undo may be on record already, so it must compare the object even after a failure.
         let outputs = outcome.as_ref().ok().and_then(|outcome| outcome.outputs.as_ref());
         let id = outputs.and_then(|outputs| self.stable_id_in(outputs)).map(str::to_owned);
-        let id = id.as_deref();
+        // The undo would delete an object that was there before. With an id that no object has, it keeps the object.
+        let id = if self.has_found_again(outputs) { Some(UNVERIFIED) } else { id.as_deref() };
         let is_deletion = self.report.action == Action::Delete;
         self.record_left_object(attempt, id, (!is_deletion).then(|| UNVERIFIED.to_owned()));
         let outcome = outcome?;

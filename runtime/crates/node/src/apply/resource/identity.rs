@@ -364,6 +364,15 @@ impl ResourceTurn<'_> {
         })
     }
 
+    /// Returns true if a creation has ended with the recorded id. The server may have hidden the object for a moment.
+    pub(super) fn has_found_again(&self, outputs: Option<&Json>) -> bool {
+        let id = outputs.and_then(|outputs| self.stable_id_in(outputs));
+        self.report.action == Action::Create
+            && !self.is_replacement
+            && id.is_some()
+            && id == self.recorded_id()
+    }
+
     /// Returns the outputs that stay the same although the resource would change.
     pub(super) fn lasting_outputs(&self) -> Option<Json> {
         let recorded_id = if self.own_record().is_some() { self.recorded_id() } else { None };

@@ -89,7 +89,12 @@ impl ResourceTurn<'_> {
                 && !self.has_object_rules()
                 && self.resolved.module().is_builtin(),
         };
-        let is_created = counts_as_created(self.report.action, provenance);
+        let action = if self.has_found_again(self.outputs.as_ref()) {
+            Action::Update
+        } else {
+            self.report.action
+        };
+        let is_created = counts_as_created(action, provenance);
 
         let mut removal = Removal {
             is_created,
