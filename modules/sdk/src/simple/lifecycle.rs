@@ -301,8 +301,8 @@ impl ErasedType {
         let needs_object = work.derives_undo || !self.described_outputs().is_empty();
         let present = if needs_object { declared.get() } else { Ok(None) };
         let present = present.map_err(Error::during_change)?;
-        if work.derives_undo && present.is_some() {
-            self.offer_undo(self.undo_steps(desired, found, present.as_deref()));
+        if work.derives_undo {
+            self.offer_undo(self.undo_of_set(desired, found, present.as_deref()));
         }
 
         let outputs = self.outputs(present.as_deref()).map_err(Error::during_change)?;

@@ -115,9 +115,21 @@ impl ErasedType {
             return self.undo_of_deletion(desired, found);
         }
 
-        let mut changed = self.found_values(found, FieldRole::Attribute)?;
+        self.undo_of_set(desired, Some(found), Some(found))
+    }
+
+    /// Returns the steps back to the `earlier` object. The `present` one may come from an answer that lags behind the
+    /// change, so the declared values take the place of its own.
+    pub(super) fn undo_of_set(
+        &self,
+        desired: &Values,
+        earlier: Option<&dyn Object>,
+        present: Option<&dyn Object>,
+    ) -> Result<Vec<Step>> {
+        let present = present.ok_or_else(|| Error::new("the object has vanished"))?;
+        let mut changed = self.found_values(present, FieldRole::Attribute)?;
         changed.extend(desired.clone());
-        self.undo_steps(desired, Some(found), Some(&*self.with_outputs(&changed, found)?))
+        self.undo_steps(desired, earlier, Some(&*self.with_outputs(&changed, present)?))
     }
 
     /// Returns the steps that create the `found` object again.
@@ -134,7 +146,7 @@ impl ErasedType {
     }
 
     /// Returns the steps that lead from the `present` object to the `earlier` one.
-    pub(super) fn undo_steps(
+    fn undo_steps(
         &self,
         desired: &Values,
         earlier: Option<&dyn Object>,
