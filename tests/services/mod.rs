@@ -59,6 +59,7 @@ mod servers;
 mod sharing;
 mod shipped_types;
 mod signals;
+mod situations;
 mod sudo_install;
 mod systemd;
 mod takeover;

@@ -2,6 +2,7 @@
 
 use runtime_sdk::files::{self, Detail, Kind, Observation, Obstacles};
 use runtime_sdk::node::unchanged;
+use runtime_sdk::unstable::kernel;
 use runtime_sdk::{Bytes, Diagnostic, HostCall as _, Mode, NodeResult, Principal};
 use serde::{Serialize, Serializer};
 
@@ -94,6 +95,10 @@ impl From<Observation> for Object {
 /// Observes the path and looks up the desired accounts.
 pub fn read(desired: &Desired) -> NodeResult<State> {
     let OpenedObject { object, at, .. } = open(desired)?;
+    if object.as_ref().is_some_and(|object| object.kind != Kind::Symlink) {
+        refuse_link_to_itself(desired)?;
+    }
+
     let missing = if desired.parents && object.is_none() && at.is_none() {
         missing_directories(&desired.path)?
     } else {
@@ -116,6 +121,33 @@ pub fn read(desired: &Desired) -> NodeResult<State> {
             .transpose()?
             .flatten(),
     })
+}
+
+/// Fails if the target of the desired link is the object that the link would replace, as `/usr/bin/a` is for `/bin/a`.
+fn refuse_link_to_itself(desired: &Desired) -> NodeResult<()> {
+    let Some(target) = &desired.target else { return Ok(()) };
+    let mut names = Vec::new();
+    let start = if target.starts_with('/') { "" } else { &desired.path };
+    for name in start.split('/').chain([".."]).chain(target.split('/')) {
+        match name {
+            "" | "." => {}
+            ".." => drop(names.pop()),
+            _ => names.push(name),
+        }
+    }
+    let destination = format!("/{}", names.join("/"));
+
+    let is_same = destination == desired.path
+        || kernel::is_same_mount_point(desired.path.as_bytes(), destination.as_bytes())
+            .before_change("follow the target of the link")?;
+    if !is_same {
+        return Ok(());
+    }
+    let message =
+        format!("the link would lead to itself, because `{target}` is the object at `path`");
+    Err(unchanged(
+        Diagnostic::at("target", message).hint("remove this resource, or correct `target`"),
+    ))
 }
 
 /// Observed object and a handle on it.
