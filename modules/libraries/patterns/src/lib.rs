@@ -64,6 +64,15 @@ impl Pattern {
             .map_err(|_| self.limit_error())
     }
 
+    /// Returns true if `text` refers to a group of the pattern, as `\1` and `\g<NAME>` do in a replacement.
+    pub fn has_group_in(&self, text: &str) -> bool {
+        let numbers = (1..self.regex.captures_len()).map(|number| number.to_string());
+        let mut names = numbers.chain(self.regex.capture_names().flatten().map(str::to_owned));
+        names.any(|name| {
+            text.contains(&format!(r"\{name}")) || text.contains(&format!(r"\g<{name}>"))
+        })
+    }
+
     /// Returns a replacement in the notation of the library.
     fn template(&self, replacement: &str) -> Result<String, Diagnostic> {
         let escaped = replacement.replace('$', "$$");

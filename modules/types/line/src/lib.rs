@@ -301,6 +301,14 @@ impl Definition for Line {
             after.is_header()
                 || (after.0.starts_with("Match ") && Reader::of(&compiled.desired.path).is_some())
         };
+        if compiled.desired.ensure == Presence::Present
+            && let Some(pattern) = compiled.desired.parsed_pattern()?
+            && pattern.has_group_in(compiled.desired.text())
+        {
+            let message = "`line` refers to a group of `pattern`, but would be written as it is";
+            let hint = "write `replacement` in place of `line`; if the backslash belongs into the file, write the group as `(?:…)`";
+            return Err(Diagnostic::at("line", message).hint(hint).into());
+        }
         if compiled.desired.replacement.is_some() && compiled.desired.ensure == Presence::Absent {
             return Err(Diagnostic::at("ensure", "a replacement cannot be absent").into());
         }
