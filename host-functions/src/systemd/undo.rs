@@ -257,7 +257,7 @@ impl HostContext {
     /// Fails if a service ends right after its start. systemd calls the start of such a service done.
     fn require_running(&self, name: &UnitName) -> Result<(), HostCallError> {
         let (_, started) = self.read_unit(name.as_str())?;
-        if started.signals_readiness {
+        if started.signals_readiness && started.main_pid.is_none() {
             return Ok(());
         }
 

@@ -42,7 +42,6 @@ step "masked" {
   }
 }
 
-# Known fault, so not tried: with `Type=forking` or `Type=notify`, the run does not notice this crash.
 step "crash" {
   resource "service" "a" {
     name   = "crash"

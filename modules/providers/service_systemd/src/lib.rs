@@ -24,7 +24,7 @@ use service_provider::{
 const MAX_TRANSITION_WAIT_MS: u32 = 10_000;
 
 /// Time that a service must stay active to count as started, in milliseconds. It applies to
-/// services that do not signal their readiness, and to those that systemd has restarted.
+/// services with a process, also if they have signalled their readiness, and to those that systemd has restarted.
 const MIN_ACTIVE_MS: u32 = 1_000;
 
 pub struct Systemd;
@@ -164,7 +164,7 @@ fn read_when_settled(name: &ServiceName) -> Result<Observation, HostError> {
     loop {
         let age = unit.active_ms.and_then(|age| u32::try_from(age).ok()).unwrap_or(MIN_ACTIVE_MS);
         let left = MIN_ACTIVE_MS.saturating_sub(age);
-        if left == 0 || (unit.signals_readiness && unit.restarts == 0) {
+        if left == 0 || (unit.signals_readiness && unit.main_pid.is_none() && unit.restarts == 0) {
             return Ok(observe::observation(&unit));
         }
         unit = systemd::settled(name.unit(), left, left)?;
