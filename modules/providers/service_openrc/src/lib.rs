@@ -1,6 +1,8 @@
 //! Provider `openrc` of the resource type `service`: scripts in `/etc/init.d`, on Alpine and all
 //! other systems with OpenRC as their init system.
 
+use std::time::Duration;
+
 use runtime_sdk::provider::{
     OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System,
 };
@@ -13,6 +15,11 @@ use serde::{Deserialize, Serialize};
 use service_provider::{
     Activity, Boot, Desired, Identity, Mask, Observation, ServiceName, ServiceStep,
 };
+
+/// Maximum wait for a service that is starting or stopping. After that, it is reported in this state.
+const MAX_TRANSITION_WAIT: Duration = Duration::from_secs(30);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub struct Openrc;
 
@@ -134,7 +141,7 @@ impl ProviderLifecycle for Openrc {
         options: &Options,
         _context: &ProviderContext,
     ) -> NodeResult<Observation> {
-        let found = openrc::status(script(&desired.name)?)
+        let found = read_when_settled(script(&desired.name)?)
             .before_change("read the state of the service")?;
         Ok(observation(desired, options, found.as_ref()))
     }
@@ -178,6 +185,21 @@ fn script(name: &ServiceName) -> NodeResult<&str> {
     name.script().ok_or_else(|| {
         runtime_sdk::node::unchanged(Diagnostic::at("name", "OpenRC supports only services"))
     })
+}
+
+/// Reads the service after it has finished starting or stopping. Until then, OpenRC refuses each other command.
+fn read_when_settled(script: &str) -> Result<Option<openrc::Service>, HostError> {
+    let mut waited = Duration::ZERO;
+    loop {
+        let found = openrc::status(script)?;
+        let is_changing =
+            found.as_ref().is_some_and(|service| activity(service.state).0 == Activity::Changing);
+        if !is_changing || waited >= MAX_TRANSITION_WAIT {
+            return Ok(found);
+        }
+        std::thread::sleep(POLL_INTERVAL);
+        waited += POLL_INTERVAL;
+    }
 }
 
 fn observation(
