@@ -53,9 +53,10 @@ pub struct Desired {
     /// Command line for `/bin/sh`. A `%` needs no backslash.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub command: Option<String>,
-    /// User who runs the command.
-    #[attribute(default = "root", role = NeededUser)]
-    pub user: AccountName,
+    /// User who runs the command. If omitted, an existing job keeps its user, and root runs a new job.
+    #[attribute(role = NeededUser)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<AccountName>,
     /// Environment variables, such as `MAILTO`. cron itself sets only a short `PATH`. Each value
     /// may be sensitive: only root can then read the file. cron cannot pass on a line break, a `"`
     /// or a space at the end.
@@ -74,6 +75,22 @@ impl Desired {
 
     fn schedule_text(&self) -> &str {
         self.schedule.as_ref().map_or("", Schedule::as_str)
+    }
+
+    fn user_name(&self) -> &str {
+        self.user.as_ref().map_or("root", |user| &user.0)
+    }
+
+    /// Returns the job with the user that it has on the node, unless this or the `last` declaration names a user.
+    fn with_found_user(&self, last: Option<&Self>) -> NodeResult<Self> {
+        if self.user.is_some()
+            || last.is_some_and(|last| last.name == self.name && last.user.is_some())
+        {
+            return Ok(self.clone());
+        }
+        let text = read_text(&path(&self.name))?.unwrap_or_default();
+        let user = jobs(&text).find_map(|job| after_schedule(job).next());
+        Ok(Self { user: user.map(|user| AccountName(user.to_owned())), ..self.clone() })
     }
 
     fn command_text(&self) -> &str {
@@ -128,7 +145,7 @@ impl Desired {
         format!(
             "{} {} {}\n",
             self.schedule_text(),
-            self.user.0,
+            self.user_name(),
             self.command_text().trim().replace('%', "\\%")
         )
     }
@@ -148,7 +165,7 @@ impl Desired {
         let variables = variables
             .map(|(name, value)| format!("export {name}={}; ", shell_quoted(value.as_str())));
         let command: String = variables.chain([self.command_text().trim().to_owned()]).collect();
-        match self.user.0.as_str() {
+        match self.user_name() {
             "root" => format!("{} {command}", self.schedule_text()),
             user => {
                 format!(
@@ -160,13 +177,19 @@ impl Desired {
         }
     }
 
-    /// Warns if the user's own table has the same command.
+    /// Warns if the user's own table has the same command, or a job of Ansible with the same name.
     fn warn_of_copy(&self) {
-        for path in USER_TABLES.map(|directory| format!("{directory}/{}", self.user.0)) {
+        let marker = format!("#Ansible: {}", self.name.0);
+        let has_own_command = |job: &str| {
+            self.command.as_ref().is_some_and(|command| job.trim_end().ends_with(command.trim()))
+        };
+        for path in USER_TABLES.map(|directory| format!("{directory}/{}", self.user_name())) {
             let table = read_text(&path).ok().flatten().unwrap_or_default();
-            if jobs(&table).any(|job| job.trim_end().ends_with(self.command_text().trim())) {
+            let marked =
+                table.lines().skip_while(|line| *line != marker).nth(1).unwrap_or_default();
+            if jobs(&table).any(|job| job == marked || has_own_command(job)) {
                 runtime_sdk::log::warning(&format!(
-                    "`{path}` has the same command, so it {}; remove it there with a `line` that is absent",
+                    "`{path}` has the same job, so it {}; remove it there with a `line` that is absent",
                     if self.job().is_some() { "runs twice" } else { "still runs" }
                 ));
             }
@@ -176,10 +199,8 @@ impl Desired {
     /// Fails if `text` has a job that is not this one. A file that the `last` run has managed has this job, even after an edit.
     fn refuse_other_jobs(&self, text: &str, last: Option<&Self>) -> NodeResult<()> {
         let command = self.command_text().trim().replace('%', "\\%");
-        let has_own_command = |job: &str| {
-            let start = if job.trim_start().starts_with('@') { 2 } else { 6 };
-            job.split_whitespace().skip(start).eq(command.split_whitespace())
-        };
+        let has_own_command =
+            |job: &str| after_schedule(job).skip(1).eq(command.split_whitespace());
         let message = format!("`{}` has another job, which would be lost", path(&self.name));
         let hint = "choose another name; to take over a file with one job, apply once with the command of that job";
         match jobs(text).collect::<Vec<_>>()[..] {
@@ -271,6 +292,11 @@ fn jobs(table: &str) -> impl Iterator<Item = &str> {
     table.lines().filter(move |line| line.trim_start().starts_with(is_schedule))
 }
 
+/// Returns the user of a job, and then the words of its command.
+fn after_schedule(job: &str) -> impl Iterator<Item = &str> {
+    job.split_whitespace().skip(if job.trim_start().starts_with('@') { 1 } else { 5 })
+}
+
 impl Definition for Cron {
     const TYPE: &'static str = "cron";
     const SCHEMA_VERSION: u32 = 1;
@@ -312,7 +338,7 @@ impl Definition for Cron {
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.name.check("name")?;
-        if !desired.user.is_valid() {
+        if !desired.user.iter().all(AccountName::is_valid) {
             return Err(AccountName::refusal("user").into());
         }
         desired.schedule.iter().try_for_each(Schedule::check)?;
@@ -361,10 +387,13 @@ impl StateType for Cron {
     type State = State;
 
     fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
-        let obstacle = desired.job().map(|job| job.user.obstacle()).transpose()?.flatten();
-        let declared = desired.file(context.last_desired().as_ref())?;
+        let last = context.last_desired();
+        let desired = &desired.with_found_user(last.as_ref())?;
+        let user = desired.job().and_then(|job| job.user.as_ref());
+        let obstacle = user.map(AccountName::obstacle).transpose()?.flatten();
+        let declared = desired.file(last.as_ref())?;
         let files = owned_files::read(&declared)?;
-        if desired.command.is_some() && (!files[0].is_desired || desired.job().is_none()) {
+        if !files[0].is_desired || desired.job().is_none() {
             desired.warn_of_copy();
         }
         let ignored =

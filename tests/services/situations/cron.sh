@@ -1,0 +1,11 @@
+## a job without `user` keeps the user that it has
+mkdir -p /etc/cron.d; echo '0 1 * * * www-data /bin/report' > /etc/cron.d/report
+job='name = "report"; command = "/bin/report"'
+settles cron "$job; schedule = \"0 2 * * *\""; grep '^0 2 .* www-data ' /etc/cron.d/report
+settles cron "$job; schedule = \"0 2 * * *\"; user = \"nobody\""; grep ' nobody ' /etc/cron.d/report
+settles cron "$job; schedule = \"0 2 * * *\""; grep ' root ' /etc/cron.d/report
+
+## a job that Ansible has written under the same name
+mkdir -p /var/spool/cron/crontabs; printf '#Ansible: cleanup\n0 1 * * * /bin/clean\n' > /var/spool/cron/crontabs/root
+declare cron 'name = "cleanup"; ensure = "absent"'
+exits 0 apply; says 'still runs'
