@@ -1,5 +1,6 @@
 //! Desired state, as stored in the catalog.
 
+use std::ops::Not;
 use std::time::Duration;
 
 use runtime_sdk::processes::Command;
@@ -27,6 +28,10 @@ const FLAGS_WITH_OPPOSITES: [(&str, &str); 6] = [
     ("noatime", "atime"),
     ("nodiratime", "diratime"),
 ];
+
+/// Options that each type of file system takes.
+const COMMON_OPTIONS: [&str; 7] =
+    ["ro", "nosuid", "nodev", "noexec", "noatime", "nodiratime", "nofail"];
 
 /// Types that show the content of their device.
 const DISK_TYPES: [&str; 16] = [
@@ -56,6 +61,12 @@ pub struct Entry {
     pub fstype: String,
     pub options: Vec<String>,
     pub pass: u8,
+    /// True if the manifest omits `options`, so that those on the node stay.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub keeps_options: bool,
+    /// The same for `pass`.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub keeps_pass: bool,
 }
 
 impl Entry {
@@ -113,13 +124,13 @@ impl Entry {
     }
 
     /// Returns the fields of the entry, in their order.
-    fn fields(&self, path: &str) -> [String; 6] {
+    fn fields(&self, path: &str, dump: &str) -> [String; 6] {
         [
             escape_fstab_field(&self.device),
             escape_fstab_field(path),
             self.fstype.clone(),
             self.options(),
-            "0".to_owned(),
+            dump.to_owned(),
             self.pass.to_string(),
         ]
     }
@@ -283,9 +294,36 @@ impl Desired {
 
     /// Returns the entry if the file system must be mounted now.
     pub fn mounted(&self) -> Option<&Entry> {
-        self.entry
-            .as_ref()
-            .filter(|entry| self.live && !entry.options.iter().any(|option| option == "noauto"))
+        let entry = self.entry.as_ref()?;
+        let is_manual =
+            !entry.keeps_options && entry.options.iter().any(|option| option == "noauto");
+        (self.live && !is_manual).then_some(entry)
+    }
+
+    /// Fills in what neither this nor the `last` declaration has: from the table `text`, or else from the options
+    /// `in_force`. A value that only `last` declares returns to its default.
+    pub fn completed(&self, last: Option<&Self>, text: &str, in_force: &[String]) -> Self {
+        let Some(mut entry) = self.entry.clone() else { return self.clone() };
+        let last = last.filter(|last| last.path == self.path).and_then(|last| last.entry.as_ref());
+        entry.keeps_options &= last.is_none_or(|last| last.keeps_options);
+        entry.keeps_pass &= last.is_none_or(|last| last.keeps_pass);
+
+        let line = text.lines().find(|line| self.is_own_entry(line)).unwrap_or_default();
+        let field = |index| line.split_whitespace().nth(index);
+        if entry.keeps_pass {
+            entry.pass = field(5).and_then(|pass| pass.parse().ok()).unwrap_or_default();
+        }
+        if entry.keeps_options {
+            entry.options = match field(3) {
+                Some(options) => options.split(',').map(str::to_owned).collect(),
+                None => in_force.to_vec(),
+            };
+            // The kernel lists its defaults too, and another type of file system would refuse most options.
+            if field(2).is_none_or(|fstype| fstype != entry.fstype && fstype != "auto") {
+                entry.options.retain(|option| COMMON_OPTIONS.contains(&option.as_str()));
+            }
+        }
+        Self { entry: Some(entry), ..self.clone() }
     }
 
     /// Returns the table in which each entry whose mount point `is_same` accepts names the declared
@@ -326,11 +364,12 @@ impl Desired {
             lines.list.retain(|line| !self.is_own_entry(line));
             return lines.text(text);
         };
-        let fields = entry.fields(&self.path);
         let Some(at) = lines.list.iter().position(|line| self.is_own_entry(line)) else {
-            lines.list.push(fields.join(" "));
+            lines.list.push(entry.fields(&self.path, "0").join(" "));
             return lines.text(text);
         };
+        let fields =
+            entry.fields(&self.path, lines.list[at].split_whitespace().nth(4).unwrap_or("0"));
         let mut later = lines.list.split_off(at + 1);
         later.retain(|line| !self.is_own_entry(line));
         lines.list.extend(later);
@@ -373,8 +412,8 @@ impl Desired {
             "ensure": self.ensure(),
             "device": entry.map(|entry| &entry.device),
             "fstype": entry.map(|entry| &entry.fstype),
-            "options": entry.map(|entry| &entry.options),
-            "pass": entry.map(|entry| entry.pass),
+            "options": entry.filter(|entry| !entry.keeps_options).map(|entry| &entry.options),
+            "pass": entry.filter(|entry| !entry.keeps_pass).map(|entry| entry.pass),
             "live": self.live,
         }))
     }
@@ -386,7 +425,14 @@ mod tests {
 
     fn data(options: &[&str]) -> Entry {
         let options = options.iter().map(|option| (*option).to_owned()).collect();
-        Entry { device: "/dev/sdb1".into(), fstype: "ext4".into(), options, pass: 2 }
+        Entry {
+            device: "/dev/sdb1".into(),
+            fstype: "ext4".into(),
+            options,
+            pass: 2,
+            keeps_options: false,
+            keeps_pass: false,
+        }
     }
 
     #[test]

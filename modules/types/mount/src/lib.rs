@@ -30,12 +30,11 @@ pub struct Attributes {
     pub device: Option<String>,
     /// Type of the file system, such as `ext4`, `nfs` or `tmpfs`. For a bind mount, write `none`.
     pub fstype: Option<String>,
-    /// Options, such as `["noatime", "nodev"]`.
-    #[attribute(default = Vec::<String>::new())]
-    pub options: Vec<String>,
-    /// Order in which `fsck` checks the file system at boot. 0 disables the check.
-    #[attribute(default = 0)]
-    pub pass: u8,
+    /// Options, such as `["noatime", "nodev"]`. If omitted, an existing mount keeps its options.
+    pub options: Option<Vec<String>>,
+    /// Order in which `fsck` checks the file system at boot. 0 disables the check. If omitted, an existing entry keeps
+    /// its value, and a new entry gets 0.
+    pub pass: Option<u8>,
     /// `absent` unmounts the file system and removes its entry. The directory stays.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
@@ -85,12 +84,18 @@ impl Definition for Mount {
         };
         let entry = match Attributes::ensure(parameters)? {
             Presence::Absent => None,
-            Presence::Present => Some(Entry {
-                device: Attributes::device(parameters)?.ok_or_else(|| missing("device"))?,
-                fstype: Attributes::fstype(parameters)?.ok_or_else(|| missing("fstype"))?,
-                options: Attributes::options(parameters)?,
-                pass: Attributes::pass(parameters)?,
-            }),
+            Presence::Present => {
+                let options = Attributes::options(parameters)?;
+                let pass = Attributes::pass(parameters)?;
+                Some(Entry {
+                    device: Attributes::device(parameters)?.ok_or_else(|| missing("device"))?,
+                    fstype: Attributes::fstype(parameters)?.ok_or_else(|| missing("fstype"))?,
+                    keeps_options: options.is_none(),
+                    keeps_pass: pass.is_none(),
+                    options: options.unwrap_or_default(),
+                    pass: pass.unwrap_or_default(),
+                })
+            }
         };
         let desired = Desired { path, entry, live };
         desired.check()?;
@@ -161,6 +166,9 @@ impl Definition for Mount {
 /// State on the node.
 #[derive(Debug, Clone, Serialize)]
 pub struct State {
+    /// The desired state, with the values that it takes from the node.
+    #[serde(skip)]
+    completed: Desired,
     /// Text of `/etc/fstab`. `None` if it does not exist.
     #[serde(skip)]
     table: Option<String>,
@@ -207,13 +215,15 @@ enum MountStep {
 }
 
 impl MountStep {
-    fn needed(desired: &Desired, state: &State) -> Option<Self> {
+    fn needed(state: &State) -> Option<Self> {
+        let desired = &state.completed;
         if state.is_offline || !desired.live {
             return None;
         }
         match (desired.mounted(), &state.mounted) {
             (Some(_), None) => Some(Self::Mount),
             (Some(_), Some(MountedFileSystem { is_declared: false, .. })) => Some(Self::Replace),
+            (Some(entry), Some(_)) if entry.keeps_options => None,
             // The kernel does not show all options, such as those of NFS.
             (Some(entry), Some(_)) if state.has_other_options => {
                 Some(Self::Remount(entry.options()))
@@ -241,6 +251,17 @@ fn make_mount_point(path: &str, progress: &mut Progress) -> NodeResult<()> {
     }
 }
 
+/// Fails if another user could redirect a source of the file system.
+fn refuse_unsafe_sources(desired: &Desired) -> NodeResult<()> {
+    for source in desired.entry.iter().flat_map(Entry::other_sources) {
+        match kernel::read_mount(desired.path.as_bytes(), source) {
+            Err(HostError::Unsupported(_)) => {}
+            checked => checked.before_change("check the sources of the file system").map(drop)?,
+        }
+    }
+    Ok(())
+}
+
 fn is_in_memory(fstype: &str) -> bool {
     matches!(fstype, "tmpfs" | "ramfs")
 }
@@ -252,20 +273,11 @@ fn fstab_file() -> TextFile<'static> {
 impl StateType for Mount {
     type State = State;
 
-    fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
+    fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         let path = desired.path.as_bytes();
         let table = fstab_file().read()?;
         let device = desired.entry.as_ref().map_or("", |entry| &entry.device);
-        // The host refuses paths that another user could redirect. Removing an entry from the table
-        // follows none.
-        for source in desired.entry.iter().flat_map(Entry::other_sources) {
-            match kernel::read_mount(path, source) {
-                Err(HostError::Unsupported(_)) => {}
-                checked => {
-                    checked.before_change("check the sources of the file system").map(drop)?
-                }
-            }
-        }
+        // Removing an entry from the table follows no path.
         let is_followed = desired.entry.is_some() || desired.live;
         let mounted = if is_followed { kernel::read_mount(path, device) } else { Ok(None) };
         let lacks_device = matches!(mounted, Err(HostError::NotFound));
@@ -305,6 +317,11 @@ impl StateType for Mount {
             is_same => is_same.before_change("compare the mount points of the table"),
         };
         let plain = desired.without_aliases(text, is_same)?;
+        let in_force = mounted.as_ref().filter(|mounted| mounted.is_declared);
+        let in_force = in_force.map_or(&[][..], |mounted| &mounted.options);
+        let desired = &desired.completed(context.last_desired().as_ref(), &plain, in_force);
+        refuse_unsafe_sources(desired)?;
+
         let edited = desired.edit(&plain);
         let has_other_options = desired.changes_options(&plain);
         let entry = edited == text;
@@ -329,6 +346,7 @@ impl StateType for Mount {
             .filter(is_in_way)
             .map(|_| format!("systemd takes this mount from `{unit}`; remove that file"));
         Ok(State {
+            completed: desired.clone(),
             table,
             edited,
             has_other_options,
@@ -342,7 +360,7 @@ impl StateType for Mount {
         })
     }
 
-    fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
+    fn expected_changes(_desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let mut changes: Vec<_> = state
             .overridden
             .as_deref()
@@ -354,7 +372,7 @@ impl StateType for Mount {
             let change = Change::new("device", None, None, format!("`{FSTAB_PATH}` differs"))?;
             changes.push(change.content(FSTAB_PATH.as_bytes(), text_file::content(&state.edited)));
         }
-        let change = match MountStep::needed(desired, state) {
+        let change = match MountStep::needed(state) {
             None => return Ok(changes),
             Some(MountStep::Mount) => {
                 Change::new("ensure", None, Some("mounted".into()), "nothing is mounted there")?
@@ -384,7 +402,7 @@ impl StateType for Mount {
         {
             return Some("the root file system comes from another `device`; a wrong one would stop the next boot".to_owned());
         }
-        if state.lacks_device && MountStep::needed(desired, state) == Some(MountStep::Replace) {
+        if state.lacks_device && MountStep::needed(state) == Some(MountStep::Replace) {
             return Some(
                 "`device` does not exist, so the present file system stays mounted".to_owned(),
             );
@@ -415,7 +433,7 @@ impl StateType for Mount {
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
         let path = &desired.path;
         let mut progress = Progress::new();
-        let step = MountStep::needed(desired, state);
+        let step = MountStep::needed(state);
         if matches!(step, Some(MountStep::Unmount | MountStep::Replace)) {
             progress.run("unmount the file system", &desired::unmount(path))?;
         }
@@ -427,7 +445,7 @@ impl StateType for Mount {
         {
             progress.run("unmount the file system", &desired::unmount(path))?;
         }
-        if let Some(entry) = desired.mounted() {
+        if let Some(entry) = state.completed.mounted() {
             match step {
                 Some(MountStep::Mount | MountStep::Replace) => {
                     if !desired::is_kernel_mount_point(path) {
@@ -500,13 +518,14 @@ mod tests {
 
     #[test]
     fn mounted_file_system_is_compared() {
-        let desired = testing::compile::<Mount>(&data(), testing::any_digest).unwrap();
+        let desired = testing::compile::<Mount>(&data().set("options", serde_json::json!([])), testing::any_digest).unwrap();
         let step = |mounted: Option<(bool, &str)>| {
             let mounted = mounted.map(|(is_declared, option)| MountedFileSystem {
                 is_declared,
                 options: vec![option.into()],
             });
             let state = State {
+                completed: desired.clone(),
                 table: None,
                 edited: String::new(),
                 has_other_options: false,
@@ -518,7 +537,7 @@ mod tests {
                 is_offline: false,
                 overridden: None,
             };
-            MountStep::needed(&desired, &state)
+            MountStep::needed(&state)
         };
         assert_eq!(step(None), Some(MountStep::Mount));
         assert_eq!(step(Some((false, "rw"))), Some(MountStep::Replace));

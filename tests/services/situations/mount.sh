@@ -1,0 +1,25 @@
+has() { findmnt -no OPTIONS "$2" | grep -w "$1"; }
+
+## a mount without `options` and `pass` keeps those of its entry
+mkdir /srv/kept; echo 'old /srv/kept tmpfs noexec,size=1m 1 2' >> /etc/fstab
+place='path = "/srv/kept"; device = "tmpfs"; fstype = "tmpfs"'
+settles mount "$place"
+grep -x 'tmpfs /srv/kept tmpfs noexec,size=1m 1 2' /etc/fstab; has noexec /srv/kept
+settles mount "$place; options = [\"nodev\"]; pass = 1"; grep 'kept tmpfs nodev 1 1' /etc/fstab
+settles mount "$place"; grep 'kept tmpfs defaults 1 0' /etc/fstab; not has nodev /srv/kept
+
+## a new entry without `options` keeps the restrictions that are in force
+mkdir /srv/by-hand; mount -t tmpfs -o nosuid,noexec tmpfs /srv/by-hand
+settles mount 'path = "/srv/by-hand"; device = "tmpfs"; fstype = "tmpfs"'
+has noexec /srv/by-hand; grep "by-hand tmpfs nosuid,noexec " /etc/fstab
+
+## a mount without `options` is mounted in spite of `noauto` in its entry
+mkdir /srv/manual; echo 'tmpfs /srv/manual tmpfs noauto,nodev 0 0' >> /etc/fstab
+settles mount 'path = "/srv/manual"; device = "tmpfs"; fstype = "tmpfs"'
+has nodev /srv/manual
+
+## a remount cannot change the mode of a tmpfs
+place='path = "/srv/private"; device = "tmpfs"; fstype = "tmpfs"'
+settles mount "$place; options = [\"mode=755\"]"
+declare mount "$place; options = [\"mode=700\"]"
+exits 1 apply; says 'mode=700'
