@@ -45,6 +45,30 @@ impl Alternative {
             )),
         }
     }
+
+    /// Returns the name of `target` in the description of the group, which may be `/bin/nano` for `/usr/bin/nano`.
+    fn choice<'t>(&'t self, text: &'t str) -> Result<Option<&'t str>> {
+        let choices = || values(text, "Alternative");
+        if let Some(choice) = choices().find(|choice| *choice == self.target) {
+            return Ok(Some(choice));
+        }
+
+        // A program with several names, such as busybox, behaves as its name says.
+        let file_name = self.target.rsplit('/').next();
+        let inodes = inodes(choices().chain([self.target.as_str()]))?;
+        let Some(own) = inodes.get(&self.target) else { return Ok(None) };
+        Ok(choices().find(|choice| {
+            choice.rsplit('/').next() == file_name && inodes.get(*choice) == Some(own)
+        }))
+    }
+}
+
+/// Returns the device and inode of each path that exists, by path.
+fn inodes<'p>(paths: impl IntoIterator<Item = &'p str>) -> Result<BTreeMap<String, String>> {
+    let listed = INODES.with(paths).try_query()?;
+    let listed = String::from_utf8_lossy(&listed.stdout);
+    let rows = listed.lines().filter_map(|line| line.split_once(' '));
+    Ok(rows.map(|(inode, path)| (path.to_owned(), inode.to_owned())).collect())
 }
 
 fn values<'t>(text: &'t str, field: &'t str) -> impl Iterator<Item = &'t str> {
@@ -82,7 +106,8 @@ impl Simple for Alternative {
     /// A choice by priority counts as none, since the next package can change it.
     fn get(&self) -> Result<Option<Self>> {
         let text = self.query()?.unwrap_or_default();
-        let Some((_, rest)) = text.split_once(&format!("\nAlternative: {}\n", self.target)) else {
+        let choice = self.choice(&text)?.unwrap_or(&self.target);
+        let Some((_, rest)) = text.split_once(&format!("\nAlternative: {choice}\n")) else {
             if self.link.is_some() {
                 return Ok(None);
             }
@@ -98,34 +123,31 @@ impl Simple for Alternative {
         let pairs =
             followers(rest).into_iter().filter_map(|(name, file)| Some((*links.get(name)?, file)));
         let pairs: Vec<_> = pairs.chain([(link, value)]).collect();
-        let found = INODES.with(pairs.iter().flat_map(|(link, file)| [link, file])).try_query()?;
-        let found = String::from_utf8_lossy(&found.stdout);
-        let inode = |path: &str| {
-            found
-                .lines()
-                .filter_map(|line| line.split_once(' '))
-                .find(|row| row.1 == path)
-                .map(|row| row.0)
-        };
+        let inodes = inodes(pairs.iter().flat_map(|(link, file)| [*link, *file]))?;
+
         // A follower whose file is missing has no link.
-        let wrong =
-            pairs.iter().find(|(link, file)| inode(file).is_some() && inode(link) != inode(file));
-        let wrong = if value == self.target { wrong } else { None };
-        let target =
-            wrong.map_or(value.to_owned(), |(link, _)| format!("(`{link}` is missing or wrong)"));
+        let wrong = pairs.iter().find(|(link, file)| {
+            inodes.contains_key(*file) && inodes.get(*link) != inodes.get(*file)
+        });
+        let target = match wrong {
+            _ if value != choice => value.to_owned(),
+            Some((link, _)) => format!("(`{link}` is missing or wrong)"),
+            None => self.target.clone(),
+        };
         Ok(is_chosen_by_hand(&text).then(|| Self { target, ..self.clone() }))
     }
 
     fn set(&self, _found: Option<&Self>) -> Result<()> {
         let text = self.query()?.unwrap_or_default();
+        let choice = self.choice(&text)?;
         if let Some(link) = &self.link
-            && !values(&text, "Alternative").any(|choice| choice == self.target)
+            && choice.is_none()
         {
             // Another link would replace that of the group.
             let link = values(&text, "Link").next().unwrap_or(link);
             INSTALL.with([link, &self.name, &self.target]).run()?;
         }
-        SET.with([&self.name, &self.target]).run()
+        SET.with([&self.name, choice.unwrap_or(&self.target)]).run()
     }
 
     fn delete(&self) -> Result<()> {
