@@ -16,11 +16,12 @@ step "checkout" {
     revision = "v1"
   }
   vary {
-    revision = "main"
-    path     = "/srv/t/b"
-    url      = "/root/site/mirror"
-    force    = true
-    update   = false
+    revision   = "main"
+    path       = "/srv/t/b"
+    url        = "/root/site/mirror"
+    force      = true
+    update     = false
+    submodules = false
   }
 
   check   = ["test $(git -C /srv/t/a rev-parse HEAD) = $(git -C /root/site/origin rev-parse v1)"]

@@ -61,6 +61,9 @@ struct Checkout {
     /// If false, the repository is cloned once, and an existing checkout stays as it is.
     #[attribute(default = true)]
     update: bool,
+    /// If false, submodules are not checked out.
+    #[attribute(default = true)]
+    submodules: bool,
     /// Discards changed files and local commits, and overwrites files that are in the way.
     #[attribute(default = false, destructive)]
     force: bool,
@@ -153,6 +156,17 @@ impl Checkout {
             .into())
     }
 
+    fn has_other_submodules(&self) -> Result<bool> {
+        let status = self.inside(&["submodule", "status", "--recursive"]);
+        Ok(self.submodules && status.query()?.lines().any(|line| !line.starts_with(' ')))
+    }
+
+    /// Returns true if `name` is a tag that the checkout lacks. Builds take their version from `git describe`.
+    fn lacks_tag(&self, name: &str) -> Result<bool> {
+        Ok(name.starts_with("refs/tags/")
+            && self.optional(&["rev-parse", "--verify", "--quiet", name])?.is_none())
+    }
+
     /// Runs a script in the checkout, and returns its first lines.
     fn first_lines(&self, script: &str) -> Result<Option<String>> {
         let alias = format!("alias.list=!lines=$({script}) && printf %s \"$lines\" | head -n5");
@@ -226,7 +240,8 @@ impl Simple for Checkout {
             return Ok(Some(self.clone()));
         }
         let changed = self.first_lines(CHANGED_FILES)?;
-        let is_current = self.resolve()?.1 == head;
+        let (name, commit) = self.resolve()?;
+        let is_current = commit == head;
         if let Some(files) = changed.as_ref()
             && !self.force
         {
@@ -238,13 +253,13 @@ impl Simple for Checkout {
         {
             return Err(refusal("the checkout has commits that are on no branch"));
         }
-        let submodules = self.inside(&["submodule", "status", "--recursive"]).query()?;
         let revision = match (is_current, changed) {
             (false, _) => head,
             (true, Some(files)) => format!("{head}, with changes of {files}"),
-            (true, None) if submodules.lines().any(|line| !line.starts_with(' ')) => {
+            (true, None) if self.has_other_submodules()? => {
                 format!("{head}, with other submodules")
             }
+            (true, None) if self.lacks_tag(&name)? => format!("{head}, without its tag"),
             (true, None) => self.revision.clone(),
         };
         let url = self
@@ -277,8 +292,21 @@ impl Simple for Checkout {
             "origin",
             &format!("+{name}:refs/deployed/{commit}"),
         ])?;
+        if self.lacks_tag(&name)? {
+            run(&[
+                "fetch",
+                "--quiet",
+                "--no-recurse-submodules",
+                "origin",
+                &format!("{name}:{name}"),
+            ])?;
+        }
+
         let overwrite = if self.force { "--force" } else { "--no-overwrite-ignore" };
         run(&["checkout", "--quiet", "--detach", overwrite, &commit])?;
+        if !self.submodules {
+            return Ok(());
+        }
         run(&["submodule", "--quiet", "sync", "--recursive"])?;
         run(&[
             "submodule",
