@@ -120,7 +120,17 @@ impl Environment {
         let text = read_file(&format!("{}/pyvenv.cfg", self.path))?.unwrap_or_default();
         let command =
             text.lines().find_map(|line| line.strip_prefix("command = ")?.split_once(" -m venv"));
-        Ok(command.map(|(python, _)| python.to_owned()).filter(|python| *python != self.python))
+        let Some((python, _)) = command.filter(|(python, _)| *python != self.python) else {
+            return Ok(None);
+        };
+
+        // `python3` is usually a link to a name such as `python3.13`.
+        let script = format!(
+            "import os; print(os.path.samefile(*{}))",
+            serde_json::json!([python, self.python])
+        );
+        let answer = PYTHON.with([&self.path[1..], &script]).user(&self.user).try_query()?;
+        Ok((answer.stdout != b"True\n").then(|| python.to_owned()))
     }
 }
 
