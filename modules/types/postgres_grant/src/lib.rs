@@ -210,6 +210,7 @@ impl Simple for Grant {
                         .collect::<BTreeSet<_>>(),
                 )
             }
+            ("role", role) if role == "PUBLIC" => "public".into(),
             (_, value) => value,
         }
     }

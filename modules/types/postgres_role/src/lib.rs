@@ -74,6 +74,31 @@ impl Role {
         Ok(is_owner)
     }
 
+    /// Returns the databases in which the role has privileges. Those on databases count for the maintenance database.
+    fn databases_with_privileges(&self) -> Result<Vec<String>> {
+        let select = format!(
+            "SELECT json_agg(DISTINCT coalesce(datname, current_database())) FROM pg_roles r
+               JOIN pg_shdepend ON refobjid = r.oid AND deptype = 'a' LEFT JOIN pg_database d ON d.oid = dbid
+               WHERE rolname = {}",
+            literal(&self.name)
+        );
+        Ok(self.sql(select).query_json()?.unwrap_or_default())
+    }
+
+    /// Revokes all privileges of the role, unless it owns something. `DROP OWNED` would drop that too.
+    fn revoke_privileges(&self) -> Result<()> {
+        // While the lock is held, the role cannot become the owner of anything.
+        let script = format!(
+            "BEGIN; SET LOCAL lock_timeout = '10s'; LOCK pg_shdepend IN SHARE ROW EXCLUSIVE MODE;
+             SELECT format('DROP OWNED BY %I', rolname) FROM pg_roles r WHERE rolname = {}
+               AND NOT EXISTS (SELECT FROM pg_shdepend WHERE refobjid = r.oid AND deptype = 'o') \\gexec
+             COMMIT",
+            literal(&self.name)
+        );
+        let revoke_in = |database: &String| psql(self.port, database, script.clone()).run();
+        self.databases_with_privileges()?.iter().try_for_each(revoke_in)
+    }
+
     fn sql(&self, script: impl Into<Text>) -> Call {
         psql(self.port, MAINTENANCE_DATABASE, script)
     }
@@ -112,8 +137,12 @@ impl Simple for Role {
     }
 
     fn why_no_undo(&self, action: Action) -> Option<String> {
-        (action != Action::Delete)
-            .then(|| "nothing records what `/usr/bin/psql` changes".to_owned())
+        if action != Action::Delete {
+            return Some("nothing records what `/usr/bin/psql` changes".to_owned());
+        }
+        let has_privileges = !self.databases_with_privileges().is_ok_and(|names| names.is_empty());
+        has_privileges
+            .then(|| "an undo creates the role again, but without its privileges".to_owned())
     }
 
     fn exists(&self) -> Result<bool> {
@@ -218,6 +247,7 @@ impl Simple for Role {
         if self.is_retired_owner()? {
             return Ok(());
         }
+        self.revoke_privileges()?;
         self.sql(format!("DROP ROLE {name}")).run().map_err(|error| match error {
             Error::Failed(error) => error
                 .hint("its login is turned off; if it owns a database, drop that database, or give it another owner")

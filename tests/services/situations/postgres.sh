@@ -1,0 +1,19 @@
+pg_isready -t 60
+
+## the role `PUBLIC`
+psql -c 'CREATE DATABASE open'; psql open -c 'CREATE TABLE news ()'
+settles postgres_grant 'role = "PUBLIC"; database = "open"; on = "tables"; privileges = ["select"]'
+test "$(psql open -c "SELECT has_table_privilege('public', 'news', 'select')")" = t
+
+## an absent role has privileges that somebody has granted by hand
+psql -c 'CREATE DATABASE "a shop"' -c 'CREATE ROLE reader' -c 'GRANT CONNECT ON DATABASE "a shop" TO reader'
+psql -d 'a shop' -c 'CREATE TABLE orders ()' -c 'GRANT SELECT ON orders TO reader'
+declare postgres_role 'name = "reader"; ensure = "absent"'
+exits 2 plan; says 'no undo'; exits 2 apply
+test -z "$(psql -c "SELECT 1 FROM pg_roles WHERE rolname = 'reader'")"; psql -d 'a shop' -c 'TABLE orders'
+
+## an absent role keeps what it owns
+psql -c 'CREATE DATABASE books' -c 'CREATE ROLE clerk LOGIN'
+psql books -c 'CREATE TABLE own ()' -c 'ALTER TABLE own OWNER TO clerk' -c 'CREATE TABLE other ()' -c 'GRANT SELECT ON other TO clerk'
+declare postgres_role 'name = "clerk"; ensure = "absent"'
+exits 1 apply; psql books -c 'TABLE own'
