@@ -8,6 +8,7 @@ mod ufw;
 use std::collections::BTreeSet;
 
 use entry::{ANY, Entry};
+use firewalls::declared::DeclaredRule;
 use firewalls::{FIREWALLD, Provider};
 use runtime_sdk::simple::*;
 use runtime_sdk::{Impact, ImpactKind, log};
@@ -93,11 +94,8 @@ impl Rule {
     fn provider(&self) -> Result<Provider> {
         let active = if is_live() { Provider::active()? } else { Vec::new() };
         match active[..] {
-            [] if self.action == Action::Allow && !self.from.contains(ANY) => Err(Error::Skipped(
-                "no firewall is active, so this port is open to everybody in spite of `from`; declare a `firewall`".to_owned(),
-            )),
             [] => Err(Error::Skipped(
-                "no firewall is active, so all ports are open; declare a `firewall`".to_owned(),
+                "no firewall is active that takes this rule, so the rule neither opens nor closes a port; declare a `firewall`".to_owned(),
             )),
             [provider] => Ok(provider),
             [first, second, ..] => Err(second.conflict(first).into()),
@@ -153,6 +151,29 @@ impl Rule {
             Some(format!("another rule {effect}: `{words}`; delete that rule"))
         };
         entries.iter().enumerate().filter_map(warning).collect()
+    }
+
+    /// Warns if another `firewall_rule` closes this port for everybody, since rules that deny come first.
+    fn warn_of_declared_denial(&self) -> Result<()> {
+        let Some((port, _)) = self.ports().and_then(|ports| entry::range(&ports)) else {
+            return Ok(());
+        };
+        if self.action != Action::Allow || self.from.is_empty() {
+            return Ok(());
+        }
+
+        let closes = |rule: &DeclaredRule| {
+            rule.action != "allow"
+                && rule.has_port(port, self.protocol_name())
+                && rule.sources.contains(ANY)
+                && (rule.interface.is_none() || rule.interface == self.interface)
+        };
+        if DeclaredRule::all()?.iter().any(closes) {
+            log::warning(&format!(
+                "another `firewall_rule` closes port {port} for everybody, and comes before this rule; remove that rule, since the firewall closes the port for all others anyway"
+            ));
+        }
+        Ok(())
     }
 
     /// Returns the sources in each store, and warns of other rules.
@@ -302,6 +323,7 @@ impl Simple for Rule {
         let provider = self.provider()?;
         nftables::declared(self, &self.from).refuse_published_port()?;
         nftables::warn_of_other_tables(self, provider)?;
+        self.warn_of_declared_denial()?;
         let sources = match provider {
             Provider::Nftables => nftables::sources(self)?,
             _ => {
