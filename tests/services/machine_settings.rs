@@ -313,6 +313,6 @@ fn permissions_apply_to_whole_directory() {
     assert_contains(&node.converges(manifest), "`bin/run`, `new`");
     node.machine.shell("ln /etc/shadow /srv/app/shadow");
     node.compile(manifest);
-    assert_contains(&node.site("apply").exits_with(1), "has several hard links");
+    assert_contains(&node.site("apply").success(), "several hard links");
     assert_eq!(node.machine.shell("stat -c %U /etc/shadow"), "root\n");
 }

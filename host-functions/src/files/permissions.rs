@@ -93,6 +93,7 @@ impl HostContext {
         let mut differing = PermissionDifferences::default();
         let secret_files = self.node().secret_files().existing(self.node().root());
         let mut first_opened = None;
+        let mut first_skipped = None;
         while let Some(name) = pending.pop() {
             self.check_deadline()?;
             let Some(stat) = directory.stat(&name)? else { continue };
@@ -114,7 +115,11 @@ impl HostContext {
                 }
                 Some(declared) => change.without_attributes(declared),
             };
-            if change.differs(&stat, is_directory) {
+            // Another of its names may lie outside of the directory.
+            let is_shared = !is_directory && stat.st_nlink > 1;
+            if change.differs(&stat, is_directory) && is_shared {
+                first_skipped = first_skipped.into_iter().chain([name.clone()]).min();
+            } else if change.differs(&stat, is_directory) {
                 differing.count += 1;
                 if !is_directory && change.opens_private_file(&stat) {
                     first_opened = first_opened.into_iter().chain([name.clone()]).min();
@@ -144,8 +149,13 @@ impl HostContext {
                 }
             }
             if is_directory {
-                pending.extend(names_in(&directory, &name)?);
+                let (names, unreadable) = names_in(&directory, &name)?;
+                pending.extend(names);
+                first_skipped = first_skipped.into_iter().chain(unreadable).min();
             }
+        }
+        if let Some(name) = first_skipped {
+            self.log.add(Level::Warning, &format!("files with several hard links, or with a name that is not UTF-8, keep their permissions, such as `{name}`; change them by hand"));
         }
         if let Some(name) = first_opened {
             self.log.add(Level::Warning, &format!("private files get new readers, such as `{name}`; to keep a file private, declare its `owner`, `group` and `mode` in a resource of its own"));
@@ -214,10 +224,16 @@ fn keep_first_names(names: &mut Vec<String>) {
     names.truncate(MAX_REPORTED_NAMES);
 }
 
-fn names_in(directory: &OpenDirectory, above: &str) -> Result<Vec<String>, HostCallError> {
-    let Some(fd) = directory.subdirectory(above)? else { return Ok(Vec::new()) };
-    let failed = |errno| directory.failed("listing", above, errno);
+/// Returns the names in the directory `above` that are UTF-8, and a readable form of the others.
+fn names_in(
+    directory: &OpenDirectory,
+    above: &str,
+) -> Result<(Vec<String>, Vec<String>), HostCallError> {
     let mut names = Vec::new();
+    let mut unreadable = Vec::new();
+    let Some(fd) = directory.subdirectory(above)? else { return Ok((names, unreadable)) };
+
+    let failed = |errno| directory.failed("listing", above, errno);
     for entry in Dir::read_from(&fd).map_err(failed)? {
         let entry = entry.map_err(failed)?;
         let name = entry.file_name().to_bytes();
@@ -225,15 +241,11 @@ fn names_in(directory: &OpenDirectory, above: &str) -> Result<Vec<String>, HostC
         if matches!(name, b"." | b"..") || name.starts_with(STAGING_PREFIX.as_bytes()) {
             continue;
         }
-        let Ok(name) = entry.file_name().to_str() else {
-            return Err(HostCallError::invalid(format!(
-                "`{}` has a name that is not UTF-8",
-                directory.path(above)
-            )));
-        };
-        names.push(if above.is_empty() { name.to_owned() } else { format!("{above}/{name}") });
+        let list = if str::from_utf8(name).is_ok() { &mut names } else { &mut unreadable };
+        let name = String::from_utf8_lossy(name);
+        list.push(if above.is_empty() { name.into_owned() } else { format!("{above}/{name}") });
     }
-    Ok(names)
+    Ok((names, unreadable))
 }
 
 #[cfg(test)]
