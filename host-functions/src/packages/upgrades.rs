@@ -14,6 +14,7 @@ use host_drivers::packages::{
 };
 
 use super::host::tools;
+use crate::log::Level;
 use crate::shared::bindings::runtime::host::packages::{Changed, Manager};
 use crate::shared::bindings::runtime::unstable::upgrades::{self, Selection};
 use crate::shared::context::HostContext;
@@ -70,7 +71,46 @@ impl HostContext {
         if self.node().packages().has_dead_source.load(Ordering::Relaxed) {
             self.shortfall = Some("a source of packages does not answer, so its upgrades are missing; correct or remove the source that `apt-get update` lists".to_owned());
         }
-        Ok(self.plan_upgrade(manager, selection, autoremove)?.1)
+
+        let (_, planned) = self.plan_upgrade(manager, selection, autoremove)?;
+        // The upgrade itself does not depend on this answer.
+        let kept_back = self.kept_back(manager, selection, &planned).unwrap_or_default();
+        if !kept_back.is_empty() {
+            let message = format!(
+                "not upgraded, because another package would be removed: {}; see `apt-get -s dist-upgrade`, or list them in `exclude`",
+                kept_back.join(", ")
+            );
+            self.log.add(Level::Warning, &message);
+        }
+        Ok(planned)
+    }
+
+    /// Returns the selected packages whose new version is not `planned`, because it needs a removal.
+    fn kept_back(
+        &self,
+        manager: PackageManager,
+        selection: &Selection,
+        planned: &[Changed],
+    ) -> Result<Vec<String>, HostCallError> {
+        let driver = manager.driver();
+        let tools = tools(self.node(), self.deadline());
+        let table = driver.read(&tools)?;
+        let must_stay = |name: &str| self.must_stay(&table, selection, name);
+
+        let mut changes = driver.upgrades_with_removals(&tools, &table, &must_stay)?;
+        changes.retain(|change| planned.iter().all(|package| package.name != change.subject.name));
+        if selection.security_only && !changes.is_empty() {
+            changes = driver.security_updates(&tools, &table, changes)?;
+        }
+        Ok(changes.into_iter().map(|change| change.subject.name).collect())
+    }
+
+    /// Returns true if an upgrade must leave out the package `name`.
+    fn must_stay(&self, table: &PackageTable, selection: &Selection, name: &str) -> bool {
+        table.is_held(name)
+            || selection.exclude.iter().any(|pattern| matches_pattern(pattern, name))
+            || self.permissions().grant.objects.denies(Domain::Package, name).is_some()
+            || self.node().packages().declared().has_version(name)
     }
 
     fn run_upgrade(
@@ -128,12 +168,7 @@ impl HostContext {
         let driver = manager.driver();
         let tools = tools(self.node(), self.deadline());
         let table = driver.read(&tools)?;
-        let must_stay = |name: &str| {
-            table.is_held(name)
-                || patterns.iter().any(|pattern| matches_pattern(pattern, name))
-                || self.permissions().grant.objects.denies(Domain::Package, name).is_some()
-                || self.node().packages().declared().has_version(name)
-        };
+        let must_stay = |name: &str| self.must_stay(&table, selection, name);
         let mut changes = driver.upgrades(&tools, manager, &table, &must_stay)?;
         if selection.security_only {
             changes = driver.security_updates(&tools, &table, changes)?;

@@ -56,6 +56,16 @@ pub trait Driver: Sync {
         newer_candidates(tools, manager, table, must_stay)
     }
 
+    /// Returns the upgrades that [`upgrades`](Self::upgrades) would include if it could remove packages.
+    fn upgrades_with_removals(
+        &self,
+        _tools: &dyn Tools,
+        _table: &PackageTable,
+        _must_stay: &dyn Fn(&str) -> bool,
+    ) -> Result<Vec<PackageChange>, HostCallError> {
+        Ok(Vec::new())
+    }
+
     /// Returns those of the `upgrades` that bring a security update.
     fn security_updates(
         &self,

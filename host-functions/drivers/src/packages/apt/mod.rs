@@ -145,30 +145,16 @@ impl Driver for Apt {
         table: &PackageTable,
         must_stay: &dyn Fn(&str) -> bool,
     ) -> Result<Vec<PackageChange>, HostCallError> {
-        let staying = table.packages().filter(|package| {
-            package.state == super::PackageState::Installed
-                && !package.held
-                && must_stay(&package.name)
-        });
-        let invocation = ToolInvocation::new(ToolMode::Read, APT_GET, &["-s", "--with-new-pkgs"])
-            .and(APT_GET_OPTIONS)
-            .and(["upgrade", "--"])
-            .and(staying.map(|package| {
-                format!("{}:{}={}", package.name, package.architecture, package.version)
-            }));
-        let upgrade = |step: TransactionStep| PackageChange {
-            subject: PackageName {
-                name: step.name,
-                architecture: step.architecture.filter(|architecture| architecture != "all"),
-            },
-            verb: PackageVerb::Upgrade,
-            version: step.after,
-        };
-        let steps = run_simulation(tools, invocation)?.into_iter();
-        Ok(steps
-            .filter(|step| step.before.is_some() && step.before != step.after)
-            .map(upgrade)
-            .collect())
+        simulate_upgrade(tools, "upgrade", table, must_stay)
+    }
+
+    fn upgrades_with_removals(
+        &self,
+        tools: &dyn Tools,
+        table: &PackageTable,
+        must_stay: &dyn Fn(&str) -> bool,
+    ) -> Result<Vec<PackageChange>, HostCallError> {
+        simulate_upgrade(tools, "dist-upgrade", table, must_stay)
     }
 
     /// A later version in another repository may have superseded the one in the security repository.
@@ -448,6 +434,38 @@ fn package_argument(subject: &PackageName) -> String {
 fn lock_timeout(tools: &dyn Tools) -> [String; 2] {
     let left = tools.deadline().saturating_duration_since(std::time::Instant::now()).as_secs();
     ["-o".to_owned(), format!("DPkg::Lock::Timeout={left}")]
+}
+
+/// Returns the installed packages that this `command` of apt would upgrade.
+fn simulate_upgrade(
+    tools: &dyn Tools,
+    command: &str,
+    table: &PackageTable,
+    must_stay: &dyn Fn(&str) -> bool,
+) -> Result<Vec<PackageChange>, HostCallError> {
+    let staying = table.packages().filter(|package| {
+        package.state == super::PackageState::Installed && !package.held && must_stay(&package.name)
+    });
+    let invocation = ToolInvocation::new(ToolMode::Read, APT_GET, &["-s"])
+        .and((command == "upgrade").then_some("--with-new-pkgs"))
+        .and(APT_GET_OPTIONS)
+        .and([command, "--"])
+        .and(staying.map(|package| {
+            format!("{}:{}={}", package.name, package.architecture, package.version)
+        }));
+    let upgrade = |step: TransactionStep| PackageChange {
+        subject: PackageName {
+            name: step.name,
+            architecture: step.architecture.filter(|architecture| architecture != "all"),
+        },
+        verb: PackageVerb::Upgrade,
+        version: step.after,
+    };
+    let steps = run_simulation(tools, invocation)?.into_iter();
+    Ok(steps
+        .filter(|step| step.before.is_some() && step.after.is_some() && step.before != step.after)
+        .map(upgrade)
+        .collect())
 }
 
 fn run_simulation(
