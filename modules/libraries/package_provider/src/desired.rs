@@ -161,6 +161,8 @@ pub fn check_name(attribute: &str, word: &str) -> Result<(), Diagnostic> {
     Err(if attribute == "name" && word.contains([' ', ',']) {
         diagnostic
             .hint("for several packages, write `for_each = [\"a\", \"b\"]` and `name = each.key`")
+    } else if attribute == "name" && word.contains(['*', '?']) {
+        diagnostic.hint("a name cannot have a wildcard; list the packages, as in `for_each = [\"a\", \"b\"]` with `name = each.key`")
     } else if attribute == "name" {
         diagnostic.hint("declare an architecture in `architecture`, and a version in `version`")
     } else {

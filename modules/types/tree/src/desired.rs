@@ -94,9 +94,10 @@ impl Desired {
         if let Some((name, _)) =
             others.into_iter().find(|(_, is_set)| *is_set && self.source.is_some())
         {
-            return Err(
-                Diagnostic::at(name, format!("`{name}` cannot be combined with `source`")).into()
-            );
+            let error = Diagnostic::at(name, format!("`{name}` cannot be combined with `source`"));
+            let hint =
+                "the copies get the modes of the source; a `permissions` resource can change them";
+            return Err(if name == "mode" { error.hint(hint) } else { error }.into());
         }
         if self.source.is_some() && readers::has_judged_files(&self.path) {
             return Err(Diagnostic::at(
