@@ -354,14 +354,38 @@ fn is_link(directory: impl rustix::fd::AsFd, name: &[u8]) -> bool {
     rustix::fs::readlinkat(directory, name, Vec::new()).is_ok()
 }
 
+/// Returns true if other users may neither read this file, nor enter this directory.
+fn is_private(stat: &rustix::fs::Stat) -> bool {
+    let is_directory = rustix::fs::FileType::from_raw_mode(stat.st_mode).is_dir();
+    stat.st_mode & (if is_directory { 0o001 } else { 0o004 }) == 0
+}
+
+/// Returns true if `path` exists, and it or a directory above it is private.
+fn is_in_private_place(root: &Root, path: &[u8]) -> bool {
+    let stat_of = |path: &Path| {
+        let PathTarget::Opened { fd, .. } =
+            open_directory(root, path.parent()?.as_os_str().as_bytes()).ok()?
+        else {
+            return None;
+        };
+        rustix::fs::statat(&fd, path.file_name()?, rustix::fs::AtFlags::SYMLINK_NOFOLLOW).ok()
+    };
+    Path::new(OsStr::from_bytes(path)).ancestors().map_while(stat_of).any(|stat| is_private(&stat))
+}
+
 fn find_private_system_paths(root: &Root) -> Vec<Vec<u8>> {
-    let patterns = SYSTEM_PATHS
-        .iter()
-        .filter(|pattern| pattern.ends_with("/**"))
-        .flat_map(|pattern| pattern.parse());
-    let mut directories: Vec<_> =
-        patterns.flat_map(|pattern| expand_pattern(root, &pattern)).collect();
     let mut private = Vec::new();
+    let mut directories = Vec::new();
+    for pattern in SYSTEM_PATHS.iter().flat_map(|pattern| pattern.parse::<PathPattern>()) {
+        for path in expand_pattern(root, &pattern) {
+            if is_in_private_place(root, &path) {
+                private.push(path);
+            } else if pattern.as_str().ends_with("/**") {
+                directories.push(path);
+            }
+        }
+    }
+
     while let Some(directory) = directories.pop() {
         let fd = match open_directory(root, &directory) {
             Ok(PathTarget::Opened { fd, path }) if path == directory => fd,
@@ -379,7 +403,7 @@ fn find_private_system_paths(root: &Root) -> Vec<Vec<u8>> {
             };
             let path = join(&directory, &name);
             let is_directory = rustix::fs::FileType::from_raw_mode(stat.st_mode).is_dir();
-            if stat.st_mode & (if is_directory { 0o001 } else { 0o004 }) == 0 {
+            if is_private(&stat) {
                 private.push(path);
             } else if is_directory && PUBLIC_TREES.iter().all(|tree| tree.as_bytes() != path) {
                 directories.push(path);
@@ -444,6 +468,26 @@ impl Node {
 #[cfg(test)]
 mod root_tests {
     use super::*;
+
+    #[test]
+    #[ignore = "needs root"]
+    fn search_finds_private_starting_points() {
+        use std::os::unix::fs::PermissionsExt as _;
+
+        let directory = tempfile::tempdir().unwrap();
+        for path in ["usr/local/sbin", "usr/bin", "etc/ssl"] {
+            std::fs::create_dir_all(directory.path().join(path)).unwrap();
+        }
+        std::fs::write(directory.path().join("etc/ssl/cert.pem"), "").unwrap();
+        for path in ["usr/local", "etc/ssl/cert.pem"] {
+            let private = std::fs::Permissions::from_mode(0o700);
+            std::fs::set_permissions(directory.path().join(path), private).unwrap();
+        }
+
+        let found = find_private_system_paths(&Root::open(directory.path()).unwrap());
+
+        assert_eq!(found, [&b"/usr/local/sbin"[..], b"/etc/ssl/cert.pem"]);
+    }
 
     #[test]
     #[ignore = "needs root"]
