@@ -6,8 +6,8 @@ use std::fmt;
 use host_access::objects::http::UNIX_ORIGIN;
 use host_access::text::escape;
 use host_access::{
-    ArgumentsPattern, CONNECT, Domain, Grant, HostInterface, ObjectGrant, RequestPattern, TCP,
-    is_beneath, is_for_data, is_read_only,
+    ArgumentsPattern, CONNECT, Domain, Grant, HostInterface, ObjectGrant, TCP, is_beneath,
+    is_for_data, is_read_only,
 };
 use runtime_model::description::Capability;
 use runtime_model::digest::ComponentDigest;
@@ -151,8 +151,13 @@ impl Reach {
 
         let is_confined = users.is_empty();
         let reaches_any_server = commands(objects, CONNECT)
-            .any(|server| server.program().as_str().starts_with("tcp:*"))
-            || objects.requests.values().flatten().any(has_any_host);
+            .filter_map(|server| server.program().as_str().strip_prefix("tcp:"))
+            .any(|server| server.starts_with('*') || has_any_host(server))
+            || objects
+                .requests
+                .values()
+                .flatten()
+                .any(|request| has_any_host(request.origin().as_str()));
         let remarks = [
             (is_confined && !files.write.is_empty(), "writes files that other programs may trust"),
             (is_confined && grant.builtin && !files.write.is_empty(), MANIFESTS_SHARE_PATHS),
@@ -197,17 +202,21 @@ fn indirect_way_to_root(grant: &Grant) -> Option<&'static str> {
         })
     });
 
+    // Without its sticky bit, each user could replace those files.
+    let has_temporary_directory =
+        files.write.iter().any(|pattern| pattern.matches(b"/tmp") || pattern.matches(b"/var/tmp"));
+
     if files.links && !files.write.is_empty() {
         Some("programs of root follow its links")
-    } else if has_temporary_files && !grant.builtin {
+    } else if (has_temporary_files || has_temporary_directory) && !grant.builtin {
         Some("programs of root keep their temporary files in its paths")
     } else {
         None
     }
 }
 
-fn has_any_host(request: &RequestPattern) -> bool {
-    let origin = request.origin().as_str();
+/// Takes the pattern of an HTTP origin or of a TCP server.
+fn has_any_host(origin: &str) -> bool {
     let host = origin.split_once("://").map_or(origin, |(_, rest)| rest);
     let host = host.rsplit_once(':').map_or(host, |(host, _)| host);
     // Anybody can register a name that matches, unless it ends with a whole domain.
