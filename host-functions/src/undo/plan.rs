@@ -354,6 +354,31 @@ impl Undo {
         }
     }
 
+    /// Keeps all changes of each resource with an object that `is_disowned`, by domain and key.
+    pub fn keep_disowned_objects(&mut self, is_disowned: impl Fn(&str, &str) -> bool) {
+        let has_disowned_object = |step: &&UndoStep| {
+            let states = self.log.declared.get(&step.resource).into_iter().flatten();
+            step.claim.as_ref().is_some_and(|(domain, key)| is_disowned(domain, key))
+                || states
+                    .flat_map(|state| &state.claims)
+                    .any(|(domain, key)| is_disowned(domain, key))
+        };
+        let resources: BTreeSet<_> = self
+            .steps
+            .iter()
+            .filter(has_disowned_object)
+            .map(|step| step.resource.clone())
+            .collect();
+
+        for step in self
+            .steps
+            .iter_mut()
+            .filter(|step| step.is_change() && resources.contains(&step.resource))
+        {
+            step.effect = StepEffect::Keep("it was disowned after the run".to_owned());
+        }
+    }
+
     /// Keeps each confined program that writes a directory in which `other_owner` finds an object of another manifest.
     pub fn keep_programs_of_shared_directories(
         &mut self,

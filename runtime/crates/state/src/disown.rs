@@ -102,21 +102,24 @@ impl StateView {
     ) -> Result<bool, StoreError> {
         let is_on_object =
             |held: &HeldClaim| held.claim.domain == object.domain && held.claim.key == object.key;
-        Ok(self.disowned_claims(owner, None)?.iter().any(is_on_object))
+        Ok(self.disowned_claims(Some(owner), None)?.iter().any(is_on_object))
     }
 
-    /// Returns the claims that `owner` has disowned in the runs that are still recorded, or only in those `after` a run.
+    /// Returns the claims that `owner`, or else anybody, has disowned in the runs that are still recorded, or only in those `after` a run.
     pub fn disowned_claims(
         &self,
-        owner: &OwnerName,
+        owner: Option<&OwnerName>,
         after: Option<&RunId>,
     ) -> Result<Vec<HeldClaim>, StoreError> {
         let failed = self.failed("read the journal");
-        let sql = "SELECT detail FROM events JOIN runs USING (run) WHERE runs.owner = ?1 AND event = ?2 AND detail IS NOT NULL \
+        let sql = "SELECT detail FROM events JOIN runs USING (run) WHERE (?1 IS NULL OR runs.owner = ?1) AND event = ?2 AND detail IS NOT NULL \
                    AND runs.sequence > coalesce((SELECT sequence FROM runs WHERE run = ?3), -1)";
         let mut statement = self.connection.prepare(sql).map_err(&failed)?;
-        let values =
-            params![owner.as_str(), JournalEvent::Disowned.as_str(), after.map(RunId::as_str)];
+        let values = params![
+            owner.map(OwnerName::as_str),
+            JournalEvent::Disowned.as_str(),
+            after.map(RunId::as_str)
+        ];
 
         let mut claims = Vec::new();
         for detail in statement.query_map(values, |row| row.get::<_, String>(0)).map_err(&failed)? {

@@ -229,7 +229,7 @@ scenario() {
     exits 3 undo; holds a 'one precious'
 
     : An undo keeps a disowned object.
-    begin; site 'a a one 3001'; exits 0 apply; runtime disown site --state-dir state
+    begin; site 'a a one 3001'; exits 0 apply; site 'renamed a one 3001'; exits 0 apply; runtime disown site --state-dir state
     exits 3 undo; holds a 'one -'
 
     : An undo that cannot bring the old object back keeps the new one.

@@ -35,7 +35,7 @@ use runtime_model::saved_plan::ReleaseIdentity;
 use runtime_model::status::Rollback;
 use runtime_model::undo_limits::UndoLimits;
 use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
-use runtime_state::{FingerprintKey, RunKind, StateView, Store, StoreError};
+use runtime_state::{FingerprintKey, HeldClaim, RunKind, StateView, Store, StoreError};
 
 use self::policy::TodaysPolicy;
 use crate::admission::AdmittedBundle;
@@ -195,7 +195,18 @@ impl Work for Undoing<'_> {
             UndoCause::LockOut => {}
             _ if self.selection.newer.is_some() => {
                 let owner = &self.selection.target.header.owner;
-                drift::keep_changed_objects(&mut undo, &session.context, state_dir, owner);
+                let runs = session.state.view().runs(Some(owner), u32::MAX)?.into_iter();
+                let later_runs: Vec<_> = runs
+                    .map(|record| record.run)
+                    .take_while(|run| *run != self.selection.target.header.run)
+                    .collect();
+                drift::keep_changed_objects(
+                    &mut undo,
+                    &session.context,
+                    state_dir,
+                    owner,
+                    &later_runs,
+                );
             }
             _ => drift::keep_other_objects(&mut undo, &session.context, state_dir),
         }
@@ -785,13 +796,18 @@ impl<'l> Selection<'l> {
             interrupted.as_ref(),
         );
 
-        let disowned =
-            view.disowned_claims(&self.target.header.owner, Some(&self.target.header.run))?;
-        let disowned: BTreeSet<_> = disowned.iter().map(|held| held.resource.to_string()).collect();
-        for step in undo.steps.iter_mut().filter(|step| step.is_change()) {
-            if disowned.contains(&step.resource) && self.cause != UndoCause::LockOut {
-                step.effect = StepEffect::Keep("it was disowned after the run".to_owned());
-            }
+        if self.cause != UndoCause::LockOut {
+            let disowned = view.disowned_claims(None, Some(&self.target.header.run))?;
+            undo.keep_disowned_objects(|domain, key| {
+                disowned.iter().any(|HeldClaim { claim, .. }| {
+                    let is_in_tree = claim
+                        .key
+                        .0
+                        .strip_suffix(b"/**")
+                        .is_some_and(|tree| host_access::is_beneath(key.as_bytes(), tree));
+                    claim.domain == domain && (claim.key.to_string() == key || is_in_tree)
+                })
+            });
         }
 
         let holdings = view.holdings(None, None)?;
