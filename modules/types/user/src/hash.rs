@@ -11,10 +11,7 @@ pub struct PasswordHash;
 
 impl AttributeType for PasswordHash {
     fn attribute_type() -> Type {
-        Type::text(
-            PATTERN,
-            "a password hash in the format of crypt(5) (`$6$…`, `$y$…`); in place of `*` or `!`, write `locked = true`",
-        )
+        Type::text(PATTERN, "a password hash in the format of crypt(5) (`$6$…`, `$y$…`)")
     }
 
     fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {

@@ -311,7 +311,7 @@ impl Convergence<'_> {
 
         // A module is on disk before its first intent, so that a later run can recover without the bundle.
         context.foreign_modules.add(&self.admitted)?;
-        stored_modules::store(&self.admitted, request)?;
+        stored_modules::store(&self.admitted, request, run)?;
 
         if let ConfirmMode::Within(time) = request.rollback.confirm {
             self.confirmation.request(time)?;

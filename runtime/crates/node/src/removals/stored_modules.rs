@@ -8,9 +8,10 @@ use std::{fs, io};
 
 use private_directory::Durability;
 use runtime_model::digest::ComponentDigest;
-use runtime_model::ids::{OwnerName, TypeName};
+use runtime_model::ids::{OwnerName, RunId, TypeName};
 use runtime_state::StateView;
 use runtime_state::undo_logs::{UndoLogs, failed};
+use serde::{Deserialize, Serialize};
 
 use crate::admission;
 use crate::admission::{AdmissionError, AdmittedBundle, AdmittedModule};
@@ -25,6 +26,14 @@ const MODULES_DIRECTORY: &str = "modules";
 /// Only that version may know the id of an object, or that it holds data. The records cannot tell, since an undo reverts them.
 const VERSIONS_DIRECTORY: &str = "last-modules";
 
+/// Content of a file in [`VERSIONS_DIRECTORY`].
+#[derive(Serialize, Deserialize)]
+pub(crate) struct LastVersion {
+    pub(crate) digest: ComponentDigest,
+    /// The apply that has brought it in place of another version.
+    pub(crate) switched_in: Option<RunId>,
+}
+
 /// Adds the stored modules of the types that the bundle no longer has, as far as the policy allows
 /// them.
 pub(crate) fn load(
@@ -38,7 +47,8 @@ pub(crate) fn load(
     }
     let owner = &admitted.catalog.owner;
     for (id, recorded) in view.deleting_components(owner)? {
-        let digest = last_version(owner, &id.type_name, state)?.unwrap_or(recorded);
+        let digest =
+            last_version(owner, &id.type_name, state)?.map_or(recorded, |last| last.digest);
         if !admitted.modules.contains_key(&id.type_name)
             && let Some(module) = read(&id.type_name, digest, context, state)
         {
@@ -48,19 +58,19 @@ pub(crate) fn load(
     Ok(())
 }
 
-/// Returns the digest of the module that the last apply of `owner` has brought for a type. `None` for a built-in type,
+/// Returns the module that the last apply of `owner` has brought for a type. `None` for a built-in type,
 /// and in the state of an older version.
 pub(crate) fn last_version(
     owner: &OwnerName,
     name: &TypeName,
     state: &Path,
-) -> Result<Option<ComponentDigest>, NodeError> {
+) -> Result<Option<LastVersion>, NodeError> {
     let path = state.join(VERSIONS_DIRECTORY).join(version_file_name(owner, name));
-    let digest = match fs::read_to_string(&path) {
+    let version = match fs::read_to_string(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        text => text.and_then(|text| text.parse().map_err(io::Error::other)),
+        text => text.and_then(|text| Ok(serde_json::from_str(&text)?)),
     };
-    Ok(Some(digest.map_err(failed("read", &path))?))
+    Ok(Some(version.map_err(failed("read", &path))?))
 }
 
 fn version_file_name(owner: &OwnerName, name: &TypeName) -> String {
@@ -84,6 +94,7 @@ pub(crate) fn read(
 pub(crate) fn store(
     admitted: &AdmittedBundle,
     NodeRequest { builtins, state_dir: state, .. }: &NodeRequest,
+    run: &RunId,
 ) -> Result<(), NodeError> {
     let catalog = &admitted.catalog;
     let declared = catalog.resources.iter().filter(|resource| !resource.is_removal);
@@ -99,10 +110,15 @@ pub(crate) fn store(
             let bytes = admitted.bundle.component(digest).map_err(AdmissionError::from)?;
             write_file(&directory, &digest.hex(), &bytes)?;
         }
-        if last_version(&catalog.owner, name, state).ok().flatten() != Some(digest) {
-            let file_name = version_file_name(&catalog.owner, name);
-            write_file(&state.join(VERSIONS_DIRECTORY), &file_name, digest.to_string().as_bytes())?;
-        }
+
+        let switched_in = match last_version(&catalog.owner, name, state) {
+            Ok(Some(last)) if last.digest == digest => continue,
+            Ok(None) => None,
+            _ => Some(run.clone()),
+        };
+        let version = serde_json::json!(LastVersion { digest, switched_in }).to_string();
+        let file_name = version_file_name(&catalog.owner, name);
+        write_file(&state.join(VERSIONS_DIRECTORY), &file_name, version.as_bytes())?;
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Claim;
 use runtime_model::description::CONFIGURATION_BLOCK;
 use runtime_model::digest::AssetDigest;
-use runtime_model::ids::{OwnerName, ResourceId};
+use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_state::journal::ResourceRecord;
 use serde_json::Value as Json;
 
@@ -23,8 +23,11 @@ use crate::context::RunContext;
 use crate::removals::stored_modules;
 use crate::resolve::permissions;
 
-/// Takes the place of the digest of an observed state until the change is verified. It equals no digest, so an undo keeps the object.
+/// Takes the place of the digest of an observed state until the change is verified. An undo then keeps the object.
 pub(crate) const UNVERIFIED: &str = "unverified";
+
+/// Takes the place of that digest after a verification in which the module has reported no state.
+pub(crate) const UNOBSERVED: &str = "unobserved";
 
 /// Returns the form in which the undo log keeps an observed state.
 pub(crate) fn digest_of_observed(observed: &CanonicalJson) -> String {
@@ -33,17 +36,20 @@ pub(crate) fn digest_of_observed(observed: &CanonicalJson) -> String {
 
 /// Has `undo` keep each object that differs from what the run has left.
 ///
-/// It also keeps an object if `owner` has applied another version of its module since.
+/// It also keeps an object if `owner` has applied another version of its module in one of the `later_runs`.
 pub(super) fn keep_changed_objects(
     undo: &mut Undo,
     context: &RunContext,
     state_dir: &Path,
     owner: &OwnerName,
+    later_runs: &[RunId],
 ) {
     undo.keep_drifted_objects(|change| {
         let id: ResourceId = change.resource.parse().ok()?;
-        let last = stored_modules::last_version(owner, &id.type_name, state_dir).ok()?;
-        if last.is_some_and(|digest| digest.to_string() != change.module.digest) {
+        if let Some(last) = stored_modules::last_version(owner, &id.type_name, state_dir).ok()?
+            && (last.digest.to_string() != change.module.digest
+                || last.switched_in.is_some_and(|run| later_runs.contains(&run)))
+        {
             return None;
         }
         first_drift(context, state_dir, change, ChangedObject::drift)
@@ -55,8 +61,7 @@ pub(super) fn keep_other_objects(undo: &mut Undo, context: &RunContext, state_di
     undo.keep_drifted_objects(|change| {
         compare_if_identified(context, state_dir, change, |object| {
             // The object of a failed change differs anyway.
-            let is_verified = object.declared.observed.as_deref() != Some(UNVERIFIED);
-            if is_verified { object.drift() } else { object.drift_of_id() }
+            if object.is_verified() { object.drift() } else { object.drift_of_id() }
         })
     });
 }
@@ -144,9 +149,16 @@ impl<'c> ChangedObject<'c> {
         moving.iter().map(|name| state[CONFIGURATION_BLOCK][name].clone()).collect()
     }
 
+    fn is_verified(&self) -> bool {
+        self.declared.observed.as_deref() != Some(UNVERIFIED)
+    }
+
     /// Compares the object with what the run has left.
     /// `None` if the module cannot tell, for example because it needs a secret that the log does not have.
     fn drift(&self) -> Option<Drift> {
+        if !self.is_verified() {
+            return None;
+        }
         match self.check(&self.desired)? {
             CheckResult::InSync(InSyncReading { outputs, observed, .. }) => {
                 let id = self.declared.stable_id.as_deref();
@@ -156,8 +168,9 @@ impl<'c> ChangedObject<'c> {
 
                 // The steps would also overwrite an attribute that the manifest does not declare.
                 let digests = self.declared.observed.as_ref().zip(observed);
-                let is_edited =
-                    digests.is_some_and(|(left, found)| *left != digest_of_observed(&found));
+                let is_edited = digests.is_some_and(|(left, found)| {
+                    left != UNOBSERVED && *left != digest_of_observed(&found)
+                });
                 Some(if is_edited { Drift::Edited } else { Drift::Unchanged })
             }
             CheckResult::NeedsApply(_) => Some(Drift::Edited),
@@ -165,7 +178,7 @@ impl<'c> ChangedObject<'c> {
         }
     }
 
-    /// Compares only its stable id. `None` if the module cannot tell.
+    /// Compares only its stable id. `None` if the module cannot tell, or finds no object: a server may hide one for a moment.
     fn drift_of_id(&self) -> Option<Drift> {
         let found = match self.check(&self.desired)? {
             CheckResult::InSync(reading) => {
@@ -174,7 +187,7 @@ impl<'c> ChangedObject<'c> {
             CheckResult::NeedsApply(needed) => needed.stable_id,
             CheckResult::Skipped(_) | CheckResult::CannotPlan(_) => return None,
         };
-        let is_other = found.is_some() && found != self.declared.stable_id;
+        let is_other = Some(found?) != self.declared.stable_id;
         Some(if is_other { Drift::Displaced } else { Drift::Unchanged })
     }
 

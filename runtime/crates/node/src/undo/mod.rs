@@ -9,7 +9,7 @@ mod drift;
 pub(crate) mod newest;
 mod policy;
 
-pub(crate) use drift::{UNVERIFIED, digest_of_observed};
+pub(crate) use drift::{UNOBSERVED, UNVERIFIED, digest_of_observed};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

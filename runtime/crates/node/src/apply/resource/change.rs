@@ -18,7 +18,7 @@ use crate::apply::gate::open_gate;
 use crate::apply::verdict::FailureVerdict;
 use crate::apply::{journal_action, verdict};
 use crate::ending::Ending;
-use crate::undo::{UNVERIFIED, digest_of_observed};
+use crate::undo::{UNOBSERVED, UNVERIFIED, digest_of_observed};
 
 /// A change that the module has made and verified.
 struct Converged {
@@ -136,8 +136,9 @@ impl ResourceTurn<'_> {
         // The steps of the undo may be on record already, so it must compare the object even after a failure.
         let outputs = outcome.as_ref().ok().and_then(|outcome| outcome.outputs.as_ref());
         let id = outputs.and_then(|outputs| self.stable_id_in(outputs)).map(str::to_owned);
-        // The undo would delete an object that was there before. With an id that no object has, it keeps the object.
-        let id = if self.has_found_again(outputs) { Some(UNVERIFIED) } else { id.as_deref() };
+        // An undo would delete an object that was there before. It keeps one without an id, whose change is not verified.
+        let is_found_again = self.has_found_again(outputs);
+        let id = if is_found_again { None } else { id.as_deref() };
         let is_deletion = self.report.action == Action::Delete;
         self.record_left_object(attempt, id, (!is_deletion).then(|| UNVERIFIED.to_owned()));
         let outcome = outcome?;
@@ -150,7 +151,10 @@ impl ResourceTurn<'_> {
             }
         };
 
-        self.record_left_object(attempt, id, observed.as_ref().map(digest_of_observed));
+        if !is_found_again {
+            let digest = observed.as_ref().map_or(UNOBSERVED.to_owned(), digest_of_observed);
+            self.record_left_object(attempt, id, Some(digest));
+        }
         Ok(Converged { outcome, observed })
     }
 
