@@ -111,7 +111,7 @@ impl DefinitionState {
             }),
         };
         // A value is evaluated once, so a module cannot gain time by reading it again and again.
-        if answer.is_ok()
+        if !matches!(answer, Err(ParameterError::Unknown))
             && started.elapsed() >= SLOW_EVALUATION
             && self.excused.insert(path.clone())
         {
