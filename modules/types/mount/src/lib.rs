@@ -518,7 +518,11 @@ mod tests {
 
     #[test]
     fn mounted_file_system_is_compared() {
-        let desired = testing::compile::<Mount>(&data().set("options", serde_json::json!([])), testing::any_digest).unwrap();
+        let desired = testing::compile::<Mount>(
+            &data().set("options", serde_json::json!([])),
+            testing::any_digest,
+        )
+        .unwrap();
         let step = |mounted: Option<(bool, &str)>| {
             let mounted = mounted.map(|(is_declared, option)| MountedFileSystem {
                 is_declared,

@@ -152,6 +152,42 @@ impl ResourceTurn<'_> {
         is_other && (self.resolved.is_removal() || self.has_recorded_name())
     }
 
+    /// Returns true if a foreign module has seen an object under the recorded name, and its check has then found none.
+    /// A server whose answers lag does that.
+    pub(super) fn has_lost_sight_of(
+        &self,
+        object: &RecordedObject,
+        result: &Result<CheckResult, AttemptError>,
+    ) -> bool {
+        let is_missed = match (object, result) {
+            (
+                RecordedObject::Same(_) | RecordedObject::Other,
+                Ok(CheckResult::NeedsApply(needed)),
+            ) => {
+                needed.action == Action::Create
+                    && self.own_record().is_some_and(|recorded| !self.has_other_location(recorded))
+                    && self.changes_replacing_input().is_ok_and(|changes| !changes)
+            }
+            (RecordedObject::Same(_), Ok(CheckResult::InSync(reading))) => {
+                self.is_absent()
+                    && reading.outputs.is_none()
+                    && (self.resolved.is_removal() || self.has_recorded_identity())
+            }
+            _ => false,
+        };
+        is_missed && !self.resolved.admitted().grant.builtin
+    }
+
+    /// Returns true if the declaration has the place and all identity attributes of the record, whatever its `ensure` is.
+    fn has_recorded_identity(&self) -> bool {
+        let Some(recorded) = self.recorded() else { return false };
+        let last = self.recorded_desired_state(recorded).json();
+        let desired = self.resolved.desired.json();
+        let mut naming = self.resolved.module().description().naming_attributes();
+        !self.has_other_location(recorded)
+            && naming.all(|Attribute { name, .. }| last[name] == desired[name])
+    }
+
     /// Returns true if the attribute that names the object is as recorded. Others, such as the path
     /// of a certificate's key, may change without another object.
     pub(super) fn has_recorded_name(&self) -> bool {

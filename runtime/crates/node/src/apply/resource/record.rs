@@ -37,6 +37,12 @@ impl ResourceTurn<'_> {
         outputs: Option<Json>,
         observed: Option<CanonicalJson>,
     ) -> ResourceRecord {
+        // The server may have answered the creation with the old object, and its old password.
+        let secrets = match self.recorded() {
+            Some(recorded) if self.has_found_again(outputs.as_ref()) => recorded.secrets.clone(),
+            _ => self.run.fingerprints.of(self.resolved),
+        };
+
         ResourceRecord {
             component: self.resolved.module().digest(),
             schema_version: self.resolved.module().description().schema_version,
@@ -46,7 +52,7 @@ impl ResourceTurn<'_> {
                 without_sensitive_outputs(outputs, self.resolved.module().description())
             }),
             observed,
-            secrets: self.run.fingerprints.of(self.resolved),
+            secrets,
             removal: self.removal(ending),
             converged: true,
         }

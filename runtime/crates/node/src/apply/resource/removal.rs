@@ -447,7 +447,7 @@ impl ResourceTurn<'_> {
     }
 
     /// Describes how the object differs from what the last run recorded, if it does.
-    async fn change_since_last_run(&self) -> Option<String> {
+    async fn change_since_last_run(&mut self) -> Option<String> {
         // A command has no state to compare.
         let recorded = self.recorded()?;
         if self.is_command() {
@@ -522,6 +522,11 @@ impl ResourceTurn<'_> {
             Ok(CheckResult::InSync(_)) => None,
             Ok(_) if !is_builtin && matches!(object, RecordedObject::Same(_)) => {
                 not_compared(&"it exists, but the check has not found it")
+            }
+            Ok(CheckResult::NeedsApply(_)) => {
+                let has_server = self.resolved.module().description().server.is_some();
+                self.was_missing = !is_builtin && (has_id || has_server);
+                None
             }
             _ => None,
         }

@@ -176,7 +176,7 @@ impl ResourceTurn<'_> {
     }
 
     /// Returns true if the manifest has changed an input that replaces the recorded object.
-    fn changes_replacing_input(&self) -> Result<bool, FailureVerdict> {
+    pub(super) fn changes_replacing_input(&self) -> Result<bool, FailureVerdict> {
         let Some(prior) = self.prior() else { return Ok(false) };
         if !self.follows_rules() {
             return Ok(false);
