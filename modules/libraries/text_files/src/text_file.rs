@@ -9,13 +9,16 @@ use serde::de::DeserializeOwned;
 
 use crate::assignments::Assignment;
 use crate::readers::{self, Reader};
-use runtime_sdk::files::{Attributes, Content, Detail, Kind, Object, Observation, discard_staged};
+use runtime_sdk::files::{
+    Attributes, Content, Detail, Kind, Object, Observation, Obstacles, discard_staged,
+};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::values::{secret_slot, secrets_in};
 use runtime_sdk::{
     Action, Capability, Change, Context, Definition, DefinitionResult, Diagnostic, Effect,
-    Footprint, HostCall as _, InterruptedOperation, Mode, NodeResult, Outcome, Ownership,
-    PlannedKind, PlannedObject, Progress, Semantics, Validation, ValidationProgram, json, path,
+    Footprint, HostCall as _, HostError, InterruptedOperation, Mode, NodeResult, Outcome,
+    Ownership, PlannedKind, PlannedObject, Progress, Semantics, Validation, ValidationProgram,
+    json, path,
 };
 
 /// Maximum size of the file, in bytes.
@@ -45,6 +48,11 @@ pub trait TextFileType: Definition {
     /// # Errors
     /// If the text does not have the expected format.
     fn edit(desired: &Self::Desired, text: &str) -> Result<String, Diagnostic>;
+
+    /// Returns true if a missing file is an error, although [`edit`](Self::edit) finds nothing to do in it.
+    fn needs_file(_desired: &Self::Desired) -> bool {
+        false
+    }
 
     /// Returns a narrower state for the removal of a resource, if `desired` also covers parts that it has not written.
     fn for_removal(_desired: &Self::Desired) -> Option<Self::Desired> {
@@ -192,7 +200,7 @@ impl TextFile<'_> {
             ));
         }
         let (object, found) = progress.open(path)?;
-        if found.is_some_and(|found| found.links > 1) {
+        if found.as_ref().is_some_and(|found| found.links > 1) {
             let error = Diagnostic::at(
                 "path",
                 format!("`{path}` has other hard links, which would keep the old text"),
@@ -200,14 +208,30 @@ impl TextFile<'_> {
             return Err(progress
                 .failed(error.hint("replace it with a copy, or the others with symbolic links")));
         }
-        let staged = object.stage(&content(&text), attributes);
-        let staged = progress.harmless(&format!("write `{path}`"), staged)?;
+
+        // No rename can replace a mount point, such as `/etc/hosts` in a container.
+        let is_mounted = found.is_some_and(|found| found.obstacles.contains(Obstacles::MOUNTED));
+        let staged = match (!is_mounted).then(|| object.stage(&content(&text), attributes)) {
+            Some(Err(HostError::NotFound)) => {
+                let error =
+                    Diagnostic::at("path", format!("the directory of `{path}` does not exist"));
+                return Err(progress
+                    .failed(error.hint("declare it as a `file` with `ensure = \"directory\"`")));
+            }
+            staged => progress.harmless(&format!("write `{path}`"), staged.transpose())?,
+        };
         if self.read()?.unwrap_or_default() != before {
             return Err(progress.failed(
                 Diagnostic::new(format!("another process is changing `{path}`")).hint("run again"),
             ));
         }
-        progress.whole(&format!("replace `{path}`"), staged.commit())
+        match staged {
+            Some(staged) => progress.whole(&format!("replace `{path}`"), staged.commit()),
+            None => progress.stepwise(
+                &format!("write `{path}`"),
+                object.write_in_place(&content(&text), attributes),
+            ),
+        }
     }
 }
 
@@ -422,7 +446,9 @@ impl<T: TextFileType> TextEdit<T> {
         let text = text.unwrap_or_default();
 
         let edited = match T::edit(desired, &text) {
-            Err(_) if !exists && !file.create => None,
+            edited if !exists && !file.create && (edited.is_err() || T::needs_file(desired)) => {
+                None
+            }
             edited => Some(edited.map_err(unchanged)?),
         };
         let changes_text = edited.as_ref() != Some(&text);

@@ -202,6 +202,13 @@ fn parse(attribute: &'static str, pattern: Option<&str>) -> Result<Option<Patter
     pattern.map(|pattern| Pattern::new(attribute, pattern)).transpose()
 }
 
+/// Returns true if a pattern looks for the end of a line from Windows.
+fn needs_carriage_return(pattern: &str) -> bool {
+    let pattern = pattern.replace(r"\\", "");
+    let last = pattern.trim_end_matches(['$', '+']);
+    last.ends_with('\r') || last.ends_with(r"\r")
+}
+
 fn is_comment(line: &str) -> bool {
     line.trim_start().starts_with(['#', ';'])
 }
@@ -308,6 +315,13 @@ impl Definition for Line {
             let message = "`line` refers to a group of `pattern`, but would be written as it is";
             let hint = "write `replacement` in place of `line`; if the backslash belongs into the file, write the group as `(?:…)`";
             return Err(Diagnostic::at("line", message).hint(hint).into());
+        }
+        if compiled.desired.pattern.as_deref().is_some_and(needs_carriage_return) {
+            let message =
+                "`pattern` ends with a carriage return, but sees each line without its end";
+            return Err(Diagnostic::at("pattern", message)
+                .hint("to change the ends of lines, use `file` or `exec`")
+                .into());
         }
         if compiled.desired.replacement.is_some() && compiled.desired.ensure == Presence::Absent {
             return Err(Diagnostic::at("ensure", "a replacement cannot be absent").into());
@@ -430,20 +444,28 @@ impl TextFileType for Line {
                 || matches.binary_search(index).is_ok()
         };
         let mut found: Vec<_> = section.clone().filter(is_own).collect();
-        if desired.ensure == Presence::Present {
-            found = replaced_lines(&lines.list, &found, line)?;
+        if desired.ensure == Presence::Absent {
+            found.iter().rev().for_each(|index| drop(lines.list.remove(*index)));
+            return Ok(lines.text(text));
         }
-        let place = match (desired.ensure, found.first()) {
-            (Presence::Absent, _) => None,
-            (_, Some(_)) if pattern.is_none() => return Ok(text.to_owned()),
-            (_, Some(first)) => Some(*first),
-            _ => Some(
-                desired.place(&lines.list)?.unwrap_or_else(|| lines.outside_blocks(section.end)),
-            ),
-        };
-        found.iter().rev().for_each(|index| drop(lines.list.remove(*index)));
-        place.into_iter().for_each(|index| lines.list.insert(index, line.to_owned()));
+
+        found = replaced_lines(&lines.list, &found, line)?;
+        if found.is_empty() {
+            let place = desired.place(&lines.list)?;
+            lines.list.insert(
+                place.unwrap_or_else(|| lines.outside_blocks(section.end)),
+                line.to_owned(),
+            );
+        }
+        // Each copy stays, since it may stand in a section of its own.
+        for index in found {
+            line.clone_into(&mut lines.list[index]);
+        }
         Ok(lines.text(text))
+    }
+
+    fn needs_file(desired: &Desired) -> bool {
+        desired.replacement.is_some() && desired.ensure == Presence::Present
     }
 
     /// Another line that matches the pattern is somebody else's. But a key or a rule of sudo also goes after an edit.
