@@ -32,8 +32,17 @@ fn try_situations(node: &ServiceTestMachine, types: &[&str]) {
 
 #[test]
 fn files_and_accounts() {
-    let types =
-        ["alternative", "cron", "file", "line", "mount", "permissions", "service", "upgrade"];
+    let types = [
+        "alternative",
+        "archive",
+        "cron",
+        "file",
+        "line",
+        "mount",
+        "permissions",
+        "service",
+        "upgrade",
+    ];
     try_situations(&ServiceTestMachine::systemd(), &types);
 }
 

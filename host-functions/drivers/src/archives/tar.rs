@@ -40,6 +40,12 @@ pub fn read<R: Read>(
         let mut entry = entry.map_err(|error| meter.read_error(error))?;
         meter.begin_content();
         let Some(kind) = kind_of(&entry) else { continue };
+        if is_sparse_in_pax(&mut entry).map_err(|error| meter.read_error(error))? {
+            return Err(HostCallError::invalid(
+                "the archive has a sparse file in the pax format; pack it without `--sparse`, or with `--format=gnu`",
+            ));
+        }
+
         let name = entry.path_bytes().into_owned();
         let size = entry.size();
         let mode = entry.header().mode().map_err(|error| meter.read_error(error))?;
@@ -58,6 +64,12 @@ pub fn read<R: Read>(
     io::copy(&mut archive.into_inner(), &mut io::sink())
         .map_err(|error| meter.read_error(error))?;
     Ok(())
+}
+
+/// The library would read such a member under another name, and with the map of its holes as content.
+fn is_sparse_in_pax<R: Read>(entry: &mut tar::Entry<'_, R>) -> io::Result<bool> {
+    let mut records = entry.pax_extensions()?.into_iter().flatten().flatten();
+    Ok(records.any(|record| record.key_bytes().starts_with(b"GNU.sparse.")))
 }
 
 /// Returns the type of a member, or `None` for data that describes the archive.
