@@ -102,9 +102,9 @@ impl OpenDirectory {
         ) {
             Ok(fd) => Ok(Some(Self { fd, display_path })),
             Err(Errno::NOENT) => Ok(None),
-            Err(Errno::NOTDIR | Errno::LOOP) => {
-                Err(HostCallError::WrongKind(format!("`{display_path}` is not a directory")))
-            }
+            Err(Errno::NOTDIR | Errno::LOOP) => Err(HostCallError::WrongKind(format!(
+                "`{display_path}` is not a directory; in place of a symbolic link, name its destination"
+            ))),
             Err(errno) => Err(resolved.failed("opening", errno)),
         }
     }

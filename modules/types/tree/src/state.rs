@@ -107,10 +107,10 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         .map_or(Ok(None), |group| Principal::look_up_group(group, "group"))?;
     let top = observe(&desired.path)?;
     if top.as_ref().is_some_and(|top| top.kind != Kind::Directory) {
-        return Err(unchanged(Diagnostic::at(
-            "path",
-            format!("`{}` is not a directory", desired.path),
-        )));
+        return Err(unchanged(
+            Diagnostic::at("path", format!("`{}` is not a directory", desired.path))
+                .hint("in place of a symbolic link, name its destination"),
+        ));
     }
     let recorded = last_run_record(desired, context);
     let is_known = recorded.is_some();

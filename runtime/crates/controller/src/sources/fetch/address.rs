@@ -43,7 +43,7 @@ impl Address {
         }
         if !url.username().is_empty() || url.password().is_some() {
             return Err(
-                "a user name or password is not allowed, because logs would show it".to_owned()
+                "a user name or password is not allowed, because logs would show it; put the login into the file of the setting `url_logins`".to_owned()
             );
         }
         if has_dot_segments(url.path()) {
