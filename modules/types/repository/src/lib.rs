@@ -16,7 +16,7 @@ use runtime_sdk::{
     Value, assets, facts, json,
 };
 use serde::{Deserialize, Serialize};
-use text_files::text_file::{UNCHANGED, read_text};
+use text_files::text_file::{UNCHANGED, observe, read_text};
 use text_files::{FoundFile, OwnedFile, owned_files};
 
 /// Time limit of a change.
@@ -177,6 +177,15 @@ impl Desired {
             return Ok(());
         }
         let file = assets::read(asset, 0, MAX_KEY_BYTES).before_change("read the key")?;
+        if String::from_utf8_lossy(&file).contains("PRIVATE KEY") {
+            let error = Diagnostic::at(
+                KEY_SLOT,
+                "`key` contains a private key, which every user of the server could read",
+            );
+            return Err(unchanged(
+                error.hint("export only the public key, with `gpg --armor --export`"),
+            ));
+        }
         // No package manager reads a binary key from the file that it gets.
         if self.fingerprints.is_none()
             && manager != Manager::Pacman
@@ -226,6 +235,9 @@ const CREATABLE_DIRECTORIES: [&str; 5] =
     [APT_KEYS, APK_SOURCES, pacman::KEY_DIRECTORY, "/etc/pki", "/etc/pki/rpm-gpg"];
 
 const APT_KEYS: &str = "/etc/apt/keyrings";
+
+/// Start of the pin that `priority` writes for apt.
+const OWN_PIN_START: &str = "Package: *\nPin: origin \"";
 
 const APK_SOURCES: &str = "/etc/apk/repositories.d";
 
@@ -287,6 +299,39 @@ impl Manager {
         let rest =
             paths[1..].iter().map(|path| OwnedFile::text(path, "url", texts.next().flatten()));
         [key].into_iter().chain(rest).collect()
+    }
+
+    /// Like [`files`](Self::files), but keeps what somebody else has on the node: a pin of apt that no run has
+    /// declared, and the mode of a list that not every user may read, since its address may have a password.
+    fn files_on_node(
+        self,
+        desired: &Desired,
+        last: Option<&Desired>,
+    ) -> NodeResult<Vec<OwnedFile>> {
+        let mut files = self.files(desired);
+        if self == Self::Apt
+            && let Some(pin) = read_text(&files[1].path)?
+            && !(pin.starts_with(OWN_PIN_START) && pin.lines().count() == 3)
+            && last.is_none_or(|last| last.name != desired.name || last.priority.is_none())
+        {
+            let pin = files.remove(1);
+            if pin.content.is_some() {
+                let error = Diagnostic::at(
+                    "priority",
+                    format!("`{}` has other pins, which would be lost", pin.path),
+                );
+                return Err(unchanged(error.hint("give that file another name")));
+            }
+        }
+
+        for file in files.iter_mut().skip(1) {
+            if let Some(found) = observe(&file.path)?
+                && found.mode & 0o004 == 0
+            {
+                file.mode = found.mode & 0o640;
+            }
+        }
+        Ok(files)
     }
 
     /// Returns the text of each file except the key. `None` for a file that must not exist.
@@ -423,6 +468,13 @@ impl Definition for Repository {
             priority: Attributes::priority(parameters)?,
         };
         desired.check()?;
+        if desired.url.as_ref().is_some_and(|url| url.0.starts_with("ppa:")) {
+            let hint = "write `https://ppa.launchpadcontent.net/OWNER/NAME/ubuntu`, with `suites`, `components` and the `key` from its page";
+            return Err(Diagnostic::at("url", "apt does not know the short form `ppa:`")
+                .hint(hint)
+                .into());
+        }
+
         match key {
             Some(key) => Compiled::new(desired).source_file(KEY_SLOT, key, checksum),
             None if checksum.is_some() => {
@@ -487,6 +539,9 @@ pub struct State {
     #[serde(skip)]
     manager: Manager,
     files: Vec<FoundFile>,
+    /// The files as they must be.
+    #[serde(skip)]
+    declared: Vec<OwnedFile>,
     #[serde(skip)]
     pacman: Option<pacman::Configuration>,
     /// Reason why apt would refuse the source.
@@ -509,7 +564,7 @@ impl StateType for Repository {
         let pacman = (manager == Manager::Pacman)
             .then(|| pacman::Configuration::read(desired))
             .transpose()?;
-        let files = manager.files(desired);
+        let files = manager.files_on_node(desired, context.last_desired().as_ref())?;
         if let Some(list) = files.last()
             && context.last_desired::<Desired>().is_none_or(|last| last.name != desired.name)
         {
@@ -541,11 +596,11 @@ impl StateType for Repository {
             }
             _ => None,
         };
-        Ok(State { manager, files: owned_files::read(&files)?, pacman, conflict })
+        Ok(State { manager, files: owned_files::read(&files)?, declared: files, pacman, conflict })
     }
 
-    fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-        let mut changes = owned_files::changes(&state.manager.files(desired), &state.files)?;
+    fn expected_changes(_desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
+        let mut changes = owned_files::changes(&state.declared, &state.files)?;
         if let Some(pacman) = &state.pacman {
             changes.extend(pacman.change()?);
         }
@@ -567,7 +622,7 @@ impl StateType for Repository {
     }
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
-        let files = state.manager.files(desired);
+        let files = &state.declared;
         let mut progress = Progress::new();
         let is_needed = |directory: &&str| {
             files.iter().any(|file| file.content.is_some() && file.path.starts_with(*directory))
@@ -577,14 +632,17 @@ impl StateType for Repository {
         }
         let is_tested_by_apt = state.manager == Manager::Apt && desired.ensure == Presence::Present;
         let as_it_is = |file: &OwnedFile| {
-            Ok(OwnedFile::text(&file.path, file.attribute, read_text(&file.path)?))
+            Ok(OwnedFile {
+                mode: file.mode,
+                ..OwnedFile::text(&file.path, file.attribute, read_text(&file.path)?)
+            })
         };
         let old: Vec<OwnedFile> = if is_tested_by_apt {
             files.iter().map(as_it_is).collect::<NodeResult<_>>()?
         } else {
             Vec::new()
         };
-        owned_files::apply(&files, &state.files, &mut progress)?;
+        owned_files::apply(files, &state.files, &mut progress)?;
         if let Some(sources) = old.last()
             && let Some(refusal) = apt::refusal(&sources.path, &mut progress)?
         {

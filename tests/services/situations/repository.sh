@@ -1,0 +1,18 @@
+site='name = "site"; url = "http://user:password@127.0.0.1:1"'
+list=/etc/apt/sources.list.d/site.sources
+
+## a private list stays private, and a pin by hand stays
+printf 'Types: deb\nURIs: http://user:password@127.0.0.1:2\nSuites: ./\n' > $list; chmod 600 $list
+printf 'Package: tool\nPin: version 1\nPin-Priority: 1001\n' > /etc/apt/preferences.d/site
+declare repository "$site"; exits 2 apply; exits 0 apply; test "$(stat -c %a $list)" = 600
+declare repository "$site; priority = 600"; exits 1 apply; says 'other pins'
+declare repository 'name = "site"; ensure = "absent"'; exits 2 apply
+test ! -e $list; grep tool /etc/apt/preferences.d/site
+
+## a private key is not published
+printf -- '-----BEGIN PGP PRIVATE KEY BLOCK-----\n' > key.asc
+declare repository "$site; key = \"key.asc\""; exits 1 apply; says 'private key'
+test ! -e /etc/apt/keyrings/site.asc
+
+## the short form of a PPA
+declare repository 'name = "team"; url = "ppa:team/tools"'; exits 65 apply; says launchpadcontent
