@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use host_access::{Domain, Grant};
 use host_base::error::HostCallError;
-use host_drivers::accounts::{NewGroup, User, UserChange};
+use host_drivers::accounts::{AccountKind, NewGroup, User, UserChange};
 
 use super::Retirement;
 use crate::shared::node::Node;
@@ -80,6 +80,12 @@ impl Retirement {
 
         let spooled = USER_SPOOL_DIRECTORIES.map(|directory| format!("{directory}/{name}"));
         let own_paths = spooled.iter().map(String::as_bytes);
+        // No new user gets an id that another account still has, and that account needs the files.
+        let node = Arc::clone(self.0.node());
+        let is_shared =
+            matches!(node.accounts().name(node.root(), AccountKind::User, user.id), Ok(Some(_)));
+        let paths = if is_shared { Vec::new() } else { paths };
+
         for path in paths.into_iter().chain(own_paths) {
             if let Err(error) = self.0.give_to_root(path, user.id) {
                 warnings.push(format!("a later user with this id gets its files: {error}"));

@@ -40,7 +40,9 @@ fn files_and_accounts() {
         "line",
         "mount",
         "permissions",
+        "repository",
         "service",
+        "user",
         "upgrade",
     ];
     try_situations(&ServiceTestMachine::systemd(), &types);
