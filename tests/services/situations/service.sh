@@ -14,3 +14,10 @@ for name in forks notifies; do
     declare service "name = \"$name\"; ensure = \"running\""
     exits 1 apply; says 'does not keep running'
 done
+
+## a disabled unit keeps the link to its file
+printf '[Service]\nExecStart=sleep infinity\n[Install]\nWantedBy=multi-user.target\n' > /srv/linked.service
+systemctl enable --now /srv/linked.service
+settles service 'name = "linked"; enabled = false'
+systemctl restart linked; test "$(systemctl is-enabled linked)" = linked
+runtime undo; test "$(systemctl is-enabled linked)" = enabled

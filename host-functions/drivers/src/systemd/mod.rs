@@ -381,7 +381,25 @@ async fn change_file(
             drop_harmful_aliases(manager, name, &changes).await?;
             changes
         }
-        FileChange::Disable => manager.call("DisableUnitFiles", &(names, runtime)).await?,
+        FileChange::Disable => {
+            // systemd also removes the link to a unit file outside of its directories, and so the unit itself.
+            let link = format!("/etc/systemd/system/{}", names[0]);
+            let target = rustix::fs::readlink(&link, Vec::new())
+                .ok()
+                .and_then(|target| target.into_string().ok());
+            let own_name = format!("/{}", names[0]);
+
+            let changes: LinkChanges = manager.call("DisableUnitFiles", &(names, runtime)).await?;
+            if let Some(target) = target
+                && target.starts_with('/')
+                && target.ends_with(&own_name)
+                && changes.iter().any(|(_, removed, _)| *removed == link)
+            {
+                let _: LinkChanges =
+                    manager.call("LinkUnitFiles", &(vec![target], runtime, force)).await?;
+            }
+            changes
+        }
         FileChange::Mask => manager.call("MaskUnitFiles", &(names, runtime, force)).await?,
         FileChange::Unmask => manager.call("UnmaskUnitFiles", &(names, runtime)).await?,
     };
