@@ -61,17 +61,6 @@ const SYSTEM_PATHS: [&str; 33] = [
     "/var/run",
 ];
 
-/// Large trees of the distribution that have no configuration. The search for private files leaves them out.
-const PUBLIC_TREES: [&str; 7] = [
-    "/usr/lib/firmware",
-    "/usr/lib/modules",
-    "/usr/share/doc",
-    "/usr/share/icons",
-    "/usr/share/locale",
-    "/usr/share/man",
-    "/usr/share/zoneinfo",
-];
-
 /// Limit for a program of a module that is not built in, unless the policy sets one, in bytes.
 const FOREIGN_MEMORY_BYTES: u64 = 512 << 20;
 
@@ -125,8 +114,10 @@ impl HostContext {
                 && (!secret_directories.is_empty() || self.has_movable_secret()));
         view.memory_bytes.get_or_insert(FOREIGN_MEMORY_BYTES);
 
+        view.public = SYSTEM_PATHS.map(str::to_owned).into();
         let visible = self.visible_patterns(command, &view);
-        let patterns: Vec<PathPattern> = visible.iter().flat_map(|text| text.parse()).collect();
+        let patterns: Vec<PathPattern> =
+            view.public.iter().chain(&visible).flat_map(|text| text.parse()).collect();
         view.is_read_only = self.may_see_denied_file(&patterns);
         view.visible = Some(visible);
         Ok(view)
@@ -214,12 +205,12 @@ impl HostContext {
         hidden
     }
 
-    /// Returns the paths that the program of a module that is not built in sees: those of the system, those that the
+    /// Returns the paths that the program of a module that is not built in sees besides those of the system: those that the
     /// module may read, and what the command is granted.
     fn visible_patterns(&self, command: &Command, view: &PrivateCopy) -> Vec<String> {
         let literal = |path: &[u8]| String::from_utf8_lossy(path).replace('*', "[*]");
-        let mut patterns = Vec::from(SYSTEM_PATHS.map(str::to_owned));
-        patterns.extend(self.permissions().grant.files.read.iter().map(PathPattern::to_string));
+        let mut patterns: Vec<_> =
+            self.permissions().grant.files.read.iter().map(PathPattern::to_string).collect();
         let named =
             command.sockets.iter().chain(command.writes.iter().flatten()).chain([&command.program]);
         patterns.extend(named.map(|path| literal(path.as_bytes())));
@@ -405,7 +396,7 @@ fn find_private_system_paths(root: &Root) -> Vec<Vec<u8>> {
             let is_directory = rustix::fs::FileType::from_raw_mode(stat.st_mode).is_dir();
             if is_private(&stat) {
                 private.push(path);
-            } else if is_directory && PUBLIC_TREES.iter().all(|tree| tree.as_bytes() != path) {
+            } else if is_directory {
                 directories.push(path);
             }
         }

@@ -17,6 +17,8 @@ pub struct PrivateCopy {
     /// Patterns of the only paths in the copy. Such a program does not see the node's network either, and cannot open
     /// a moved secret. `None` shows the whole node.
     pub visible: Option<Vec<String>>,
+    /// Patterns of further paths beside `visible`. They are read-only, and the program can open only what every user may read.
+    pub public: Vec<String>,
     /// Limit of memory, in bytes. `None` is half of what the node has available.
     pub memory_bytes: Option<u64>,
     /// True if the program must not start where its connections cannot be watched and relayed.

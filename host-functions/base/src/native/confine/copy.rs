@@ -23,6 +23,7 @@ use rustix::mount::{MountAttrFlags, MountFlags, mount_remount};
 
 use super::super::spec::HelperError;
 use super::super::view::PrivateCopy;
+use super::visible::Selection;
 use super::watch::FileWatch;
 use super::{Confining as _, planned, visible};
 use crate::error::HostCallError;
@@ -85,14 +86,21 @@ enum Layer {
     Direct(MountFlags),
 }
 
-/// Moves this process into a private copy of the node at `root`, whose `/etc/hosts` starts with `hosts`. Returns the
-/// mounts that may contain sockets, and that could get no overlay.
+/// The mounts of a copy that need further care.
+pub(super) struct CopyMounts {
+    /// Those that may contain sockets, and that could get no overlay.
+    pub(super) without_overlay: Vec<PathBuf>,
+    /// Ids of those that show [`PrivateCopy::public`].
+    pub(super) public: Vec<u64>,
+}
+
+/// Moves this process into a private copy of the node at `root`, whose `/etc/hosts` starts with `hosts`.
 pub(super) fn enter(
     root: &Path,
     view: &PrivateCopy,
     hosts: &str,
     watch: Option<&FileWatch>,
-) -> Result<Vec<PathBuf>, HelperError> {
+) -> Result<CopyMounts, HelperError> {
     unshare().confining("creating namespaces")?;
     // The modes of the directories that only the copy has must not depend on the caller.
     rustix::process::umask(Mode::from_raw_mode(0o022));
@@ -134,18 +142,21 @@ pub(super) fn enter(
         protected.map_err(|error| HelperError::other("making the copy read-only", error))?;
     }
 
-    let top = match &view.visible {
-        Some(patterns) => visible::select(&copy, patterns, view.writable.is_some()),
-        None => copy.fd().try_clone_to_owned(),
+    let selection = match &view.visible {
+        Some(patterns) => visible::select(&copy, &view.public, patterns, view.writable.is_some()),
+        None => {
+            copy.fd().try_clone_to_owned().map(|root| Selection { root, public_mounts: Vec::new() })
+        }
     };
-    let top = top.map_err(|error| HelperError::other("selecting the granted paths", error))?;
+    let Selection { root: top, public_mounts } =
+        selection.map_err(|error| HelperError::other("selecting the granted paths", error))?;
 
     let entered = add_dev_and_proc(&top, view).and_then(|()| mounts::enter_root(top));
     entered.map_err(|error| match error.kind() {
         ErrorKind::StorageFull => HelperError::other("entering the copy", error),
         _ => HelperError::confine("entering the copy", error),
     })?;
-    Ok(without_overlay)
+    Ok(CopyMounts { without_overlay, public: public_mounts })
 }
 
 #[expect(clippy::disallowed_methods, reason = "reads the kernel's list of mounts")]

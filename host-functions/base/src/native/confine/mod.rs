@@ -111,7 +111,8 @@ impl<'v> Sandbox<'v> {
         let _ = runtime_machine::give_way();
 
         let network = PrivateNetwork::new(&view.servers).confining("creating a network")?;
-        let without_overlay = copy::enter(self.root, view, &network.hosts, self.watch.as_ref())?;
+        let copy::CopyMounts { without_overlay, public } =
+            copy::enter(self.root, view, &network.hosts, self.watch.as_ref())?;
         // This process too, because `/proc/1/net` shows its network.
         if view.visible.is_some() {
             network.enter().confining("entering the network")?;
@@ -130,7 +131,7 @@ impl<'v> Sandbox<'v> {
             channel: ListenerChannel::new().confining("creating a pipe")?,
             processes: ProcessListWatch::new(),
             // This comes last: from here on, each opening of a file may wait for an answer.
-            opens: OpenWatch::start(view, self.opens.as_ref())?,
+            opens: OpenWatch::start(view, self.opens.as_ref(), public)?,
             blocked: Arc::default(),
         })
     }

@@ -1,8 +1,10 @@
 //! Detects that a program has touched one of some files of its copy, or has listed its processes.
 
+use std::ffi::OsStr;
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
-use std::path::PathBuf;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -14,7 +16,7 @@ use nix::sys::fanotify::{
 use runtime_machine::mount_table;
 use runtime_machine::mounts::path_of;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
-use rustix::fs::{AtFlags, CWD, Mode, ResolveFlags, StatxAttributes, StatxFlags, openat2};
+use rustix::fs::{AtFlags, CWD, Mode, ResolveFlags, Statx, StatxAttributes, StatxFlags, openat2};
 use rustix::io::Errno;
 
 use super::super::spec::HelperError;
@@ -60,13 +62,21 @@ impl FileWatch {
 /// Queue of all files that the program opens. Their labels show a secret that somebody has moved.
 pub(super) struct OpenWatch<'a> {
     queue: Arc<Fanotify>,
-    known_secret_files: &'a [PathBuf],
+    /// `None` if the program may read secrets.
+    known_secret_files: Option<&'a [PathBuf]>,
     denied: &'a [String],
+    public_mounts: Vec<u64>,
     /// True if each opening waits for [`answer`](Self::answer).
     denies: bool,
     /// True if all mounts are watched.
     is_complete: bool,
     has_denied: Arc<AtomicBool>,
+}
+
+/// Follows no link, because a module can plan one at a known path.
+fn identities(paths: &[PathBuf]) -> Vec<FileIdentity> {
+    let open = |path| openat2(CWD, path, PATH_ONLY, Mode::empty(), ResolveFlags::NO_SYMLINKS);
+    paths.iter().flat_map(open).flat_map(|file| FileIdentity::of_fd(file.as_fd())).collect()
 }
 
 fn is_moved(file: BorrowedFd<'_>, known: &[FileIdentity]) -> bool {
@@ -89,11 +99,44 @@ fn is_denied(file: BorrowedFd<'_>, patterns: &[PathPattern]) -> bool {
     patterns.iter().any(|pattern| pattern.matches(path)) && !is_mounted()
 }
 
+/// Returns true if the file lies on one of the `public_mounts`, and not every user may read it. One that existed at the
+/// start is hidden already.
+fn is_private(file: BorrowedFd<'_>, public_mounts: &[u64]) -> bool {
+    let describe = |object: BorrowedFd<'_>| {
+        rustix::fs::statx(object, "", AtFlags::EMPTY_PATH, StatxFlags::MODE | StatxFlags::MNT_ID)
+    };
+    let Ok(own) = describe(file) else { return true };
+    if !public_mounts.contains(&own.stx_mnt_id) {
+        return false;
+    }
+    let is_mount_root = |found: &Statx| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT);
+    if own.stx_mode & 0o004 == 0 || is_mount_root(&own) {
+        return own.stx_mode & 0o004 == 0;
+    }
+
+    let Ok(path) = rustix::fs::readlink(path_of(&file), Vec::new()) else { return true };
+    for directory in Path::new(OsStr::from_bytes(path.as_bytes())).ancestors().skip(1) {
+        let opened = openat2(CWD, directory, PATH_ONLY, Mode::empty(), ResolveFlags::NO_SYMLINKS);
+        match opened.and_then(|directory| describe(directory.as_fd())) {
+            // On another mount, the program has moved a directory above it, and put its own in that place.
+            Ok(found) if found.stx_mnt_id != own.stx_mnt_id || found.stx_mode & 0o001 == 0 => {
+                return true;
+            }
+            Ok(found) if is_mount_root(&found) => return false,
+            Ok(_) => {}
+            Err(_) => return true,
+        }
+    }
+    true
+}
+
 impl<'a> OpenWatch<'a> {
     /// Creates the queue for [`start`](Self::start). Returns `None` if the view asks for no watch, and without the
     /// capabilities of the machine's own root.
     pub(super) fn queue(view: &PrivateCopy) -> Option<Arc<Fanotify>> {
-        view.known_secret_files.as_ref()?;
+        if view.known_secret_files.is_none() && view.visible.is_none() {
+            return None;
+        }
         let mode = if view.visible.is_some() {
             InitFlags::FAN_CLASS_CONTENT
         } else {
@@ -111,8 +154,9 @@ impl<'a> OpenWatch<'a> {
     pub(super) fn start(
         view: &'a PrivateCopy,
         queue: Option<&Arc<Fanotify>>,
+        public_mounts: Vec<u64>,
     ) -> Result<Option<Self>, HelperError> {
-        let watch = queue.and_then(|queue| Self::new(view, Arc::clone(queue)));
+        let watch = queue.and_then(|queue| Self::new(view, Arc::clone(queue), public_mounts));
         if view.requires_open_watch && !watch.as_ref().is_some_and(|watch| watch.is_complete) {
             let doing = "watching for a moved secret, or for a new file in `deny`";
             return Err(Errno::NOTSUP).confining(doing);
@@ -120,8 +164,7 @@ impl<'a> OpenWatch<'a> {
         Ok(watch)
     }
 
-    fn new(view: &'a PrivateCopy, queue: Arc<Fanotify>) -> Option<Self> {
-        let known_secret_files = view.known_secret_files.as_deref()?;
+    fn new(view: &'a PrivateCopy, queue: Arc<Fanotify>, public_mounts: Vec<u64>) -> Option<Self> {
         let denies = view.visible.is_some();
         let event = if denies { MaskFlags::FAN_OPEN_PERM } else { MaskFlags::FAN_OPEN };
         let mut is_complete = true;
@@ -136,8 +179,9 @@ impl<'a> OpenWatch<'a> {
         }
         Some(Self {
             queue,
-            known_secret_files,
+            known_secret_files: view.known_secret_files.as_deref(),
             denied: &view.denied,
+            public_mounts,
             denies,
             is_complete,
             has_denied: Arc::default(),
@@ -151,7 +195,8 @@ impl<'a> OpenWatch<'a> {
         }
 
         let queue = Arc::clone(&self.queue);
-        let known = self.known();
+        let known = self.known_secret_files.map(identities);
+        let public_mounts = self.public_mounts.clone();
         let denied: Vec<PathPattern> = self.denied.iter().flat_map(|text| text.parse()).collect();
         let has_denied = Arc::clone(&self.has_denied);
         std::thread::spawn(move || {
@@ -159,9 +204,10 @@ impl<'a> OpenWatch<'a> {
                 // The kernel denies an opening whose event it cannot deliver.
                 let events = queue.read_events().unwrap_or_default();
                 for file in events.iter().filter_map(FanotifyEvent::fd) {
-                    let is_secret = is_moved(file, &known);
+                    let is_secret = known.as_ref().is_some_and(|known| is_moved(file, known));
                     has_denied.fetch_or(is_secret, Ordering::SeqCst);
-                    let denies = is_secret || is_denied(file, &denied);
+                    let denies =
+                        is_secret || is_denied(file, &denied) || is_private(file, &public_mounts);
                     let response = if denies { Response::FAN_DENY } else { Response::FAN_ALLOW };
                     let _ = queue.write_response(FanotifyResponse::new(file, response));
                 }
@@ -169,17 +215,11 @@ impl<'a> OpenWatch<'a> {
         });
     }
 
-    /// Follows no link, because a module can plan one at a known path.
-    fn known(&self) -> Vec<FileIdentity> {
-        let open = |path| openat2(CWD, path, PATH_ONLY, Mode::empty(), ResolveFlags::NO_SYMLINKS);
-        let files = self.known_secret_files.iter().flat_map(open);
-        files.flat_map(|file| FileIdentity::of_fd(file.as_fd())).collect()
-    }
-
     /// Kills what the program has left, and returns true if a moved secret was opened. `None` if
     /// events are missing. Only the first process of the program's namespace may call it.
     pub(super) fn finish(&self) -> Option<bool> {
         let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(-1), nix::sys::signal::SIGKILL);
+        self.known_secret_files?;
         if self.denies {
             let has_denied = self.has_denied.load(Ordering::SeqCst);
             return (has_denied || self.is_complete).then_some(has_denied);
