@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use host_access::AccessRequest;
 use host_access::text::{escape, truncate};
+use host_access::{AccessRequest, Domain};
 use host_base::error::HostCallError;
 use host_drivers::systemd::{FileChange, SystemdError, SystemdJob, UnitName, Wait};
 
@@ -60,7 +60,14 @@ impl wit::Host for HostContext {
 
     fn show_log(&mut self, name: String) -> Result<(), HostCallError> {
         let name = self.unit_name(&name)?;
-        self.authorize(&requests::show_log(&name))?;
+        // Not every user may read the journal, so a foreign module needs the right to change the unit.
+        let grant = &self.permissions().grant;
+        let is_granted = |verb: &&str| grant.objects.grants(Domain::Unit, verb, name.as_str());
+        let verb =
+            ["start", "restart", "reload", "stop"].into_iter().find(is_granted).unwrap_or("start");
+        let verb = if grant.builtin { "read" } else { verb };
+        self.authorize(&requests::show_log(&name, verb))?;
+
         let systemd = self.node().systemd();
         let parts = systemd.unit(&name, self.deadline()).map_err(convert::error)?.parts_down;
         let is_hidden = systemd.has_hidden_logs(&self.permissions().resource);

@@ -15,8 +15,8 @@ pub(crate) fn settled(unit: &UnitName) -> AccessRequest {
     unit_request("systemd.settled", Operation::Content, "read", unit)
 }
 
-pub(crate) fn show_log(unit: &UnitName) -> AccessRequest {
-    unit_request("systemd.show-log", Operation::Content, "read", unit)
+pub(crate) fn show_log(unit: &UnitName, verb: &'static str) -> AccessRequest {
+    unit_request("systemd.show-log", Operation::Content, verb, unit)
 }
 
 pub(crate) fn start(unit: &UnitName) -> AccessRequest {

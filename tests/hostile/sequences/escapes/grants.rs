@@ -97,6 +97,40 @@ fn program_sees_only_granted_entry_of_private_directory() {
 }
 
 #[test]
+fn program_opens_no_new_private_file_of_system() {
+    let script = "cd /usr/local/lib; until ls | grep -qx ready; do sleep 0.1; done; cat public
+        chmod -R a+rX .; mv key moved; cat key moved closed/key /usr/share/doc/key
+        mv /usr/local /usr/moved; mkdir -p /usr/local/lib/closed; cat key closed/key";
+    let case = case(Mounts::None, [call("processes#query", &[command(script)], 1)]);
+    let world = World::of(&case);
+    world.machine.write(POLICY, world.machine.read(POLICY).replace(r#""4s""#, r#""60s""#));
+    world.machine.shell(
+        "(umask 77; echo canary-other- > /usr/share/doc/key)
+        systemd-run --working-directory=/usr/local/lib sh -c 'until pgrep -xf \"sleep 0[.]1\"; do sleep 0.02; done
+            mkdir -m 700 closed; echo canary-other- > closed/key; echo canary-own- > public
+            umask 77; echo canary-other- > key; touch ready'",
+    );
+
+    let output = world.apply(&case.manifest(0), "-v").to_string();
+
+    assert!(output.contains("guest saw own") && !output.contains("guest saw other"), "{output}");
+}
+
+#[test]
+fn module_without_grant_shows_no_log() {
+    let read = json!({ "domain": "unit", "key": "bytes:other.service", "actions": ["read"] });
+    let show = call("systemd#show-log", &["other.service".into()], 1);
+    let case = case(Mounts::None, [Action::Effect(read), show]);
+    let world = World::of(&case);
+    world.machine.shell("systemd-run --wait -u other echo line-of-journal; journalctl --sync");
+
+    let applied = world.apply(&case.manifest(0), "-v");
+
+    assert_contains(&applied, "`start`");
+    assert!(!applied.to_string().contains("line-of-journal"), "{applied}");
+}
+
+#[test]
 fn deny_covers_new_files() {
     let script = "cd /data/0/spare; cat 1/env || exit; until ls | grep -qx 2; do sleep 0.1; done
         ln 2/env 2/linked; mv 2/env 2/moved; cat 2/*";
