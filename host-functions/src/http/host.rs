@@ -21,7 +21,8 @@ const MAX_HEADERS: usize = 64;
 
 /// Starts of the names of headers that only the host sets, or that make a server take the request
 /// for another one than policy has seen. A compressed or partial response could hide a secret.
-const RESERVED_HEADERS: [&str; 18] = [
+const RESERVED_HEADERS: [&str; 21] = [
+    "a-mark",
     "accept-encoding",
     "connection",
     "content-length",
@@ -30,6 +31,7 @@ const RESERVED_HEADERS: [&str; 18] = [
     "host",
     "proxy-",
     "range",
+    "request-range",
     "te",
     "transfer-encoding",
     "upgrade",
@@ -40,6 +42,7 @@ const RESERVED_HEADERS: [&str; 18] = [
     "x-original-",
     "x-real-",
     "x-rewrite-",
+    "z-mark",
 ];
 
 impl wit::Host for HostContext {
@@ -48,6 +51,8 @@ impl wit::Host for HostContext {
         let access = requests::read(&request);
         self.authorize(&access)?;
         let agent = self.http_agent(&access, "read", &request)?;
+        let slots = request.headers.iter().flat_map(|(_, value)| value.slots());
+        self.slots_of_reads.extend(slots.map(str::to_owned));
         self.send(&agent, &request)
     }
 

@@ -157,7 +157,8 @@ impl HostContext {
         };
         let with_value =
             |slot: &String| Some((slot.clone(), TextOrBytes(self.assets().secret(slot)?.to_vec())));
-        let credentials = slots_of_undo.iter().filter_map(with_value).collect();
+        let credentials =
+            slots_of_undo.union(&self.slots_of_reads).filter_map(with_value).collect();
         let state = DeclaredState {
             module: self.recorded_module(),
             desired: desired.to_owned(),
