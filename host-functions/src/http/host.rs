@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use host_access::objects::http::overrides_method;
-use host_access::{HttpTarget, NodePath, SecretForm};
+use host_access::{HttpTarget, NodePath};
 use host_base::error::HostCallError;
 use serde::de::IgnoredAny;
 use ureq::http::HeaderName;
@@ -21,8 +21,7 @@ const MAX_HEADERS: usize = 64;
 
 /// Starts of the names of headers that only the host sets, or that make a server take the request
 /// for another one than policy has seen. A compressed or partial response could hide a secret.
-const RESERVED_HEADERS: [&str; 21] = [
-    "a-mark",
+const RESERVED_HEADERS: [&str; 19] = [
     "accept-encoding",
     "connection",
     "content-length",
@@ -42,7 +41,6 @@ const RESERVED_HEADERS: [&str; 21] = [
     "x-original-",
     "x-real-",
     "x-rewrite-",
-    "z-mark",
 ];
 
 impl wit::Host for HostContext {
@@ -53,7 +51,7 @@ impl wit::Host for HostContext {
         let agent = self.http_agent(&access, "read", &request)?;
         let slots = request.headers.iter().flat_map(|(_, value)| value.slots());
         self.slots_of_reads.extend(slots.map(str::to_owned));
-        self.send(&agent, &request)
+        self.exchange(&agent, &request)
     }
 
     fn change(&mut self, request: wit::Request) -> Result<wit::Response, HostCallError> {
@@ -63,7 +61,7 @@ impl wit::Host for HostContext {
         let agent = self.http_agent(&access, "change", &request)?;
         self.record_action(UndoAction::has_sent(&access.subject))?;
         self.mark_change();
-        self.send(&agent, &request)
+        self.exchange(&agent, &request)
     }
 }
 
@@ -72,13 +70,12 @@ impl HostContext {
     /// server might then repeat only a part of that secret.
     pub(super) fn http_request(&self, from: wit::Request) -> Result<HttpRequest, HostCallError> {
         let request = HttpRequest::try_from(from)?;
-        let is_credential = |slot: &str| !self.permissions().allows_form(slot, &SecretForm::Plain);
 
         // A server joins the headers with one name, which would pad the credential too.
-        let dashed = |name: &HeaderName| name.as_str().replace(['_', '.'], "-");
         for (name, value) in &request.headers {
-            let count = request.headers.iter().filter(|(it, _)| dashed(it) == dashed(name)).count();
-            if value.slots().any(is_credential) && (count > 1 || !value.is_credential()) {
+            let count = request.headers.iter().filter(|(other, _)| other == name).count();
+            let has_credential = value.slots().any(|slot| self.is_credential(slot));
+            if has_credential && (count > 1 || !value.is_credential()) {
                 return Err(HostCallError::invalid(format!(
                     "a token must be alone in its header, or follow `{}`",
                     crate::secrets::text::TOKEN_SCHEMES.join("`, `")

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use host_access::objects::http::UNIX_ORIGIN;
 use host_access::text::escape;
-use host_access::{AccessRequest, DenialRule, HttpTarget, NodePath};
+use host_access::{AccessRequest, DenialRule, HttpTarget, NodePath, SecretForm};
 use host_base::error::HostCallError;
 use host_base::known_secrets::MIN_SECRET_BYTES;
 use host_base::tcp_server::TcpServer;
@@ -25,6 +25,7 @@ use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, TlsProvider, parse_p
 use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Error};
 
+use crate::log::Level;
 use crate::secrets::text::GuestText;
 use crate::shared::bindings::runtime::host::http::Response;
 use crate::shared::context::HostContext;
@@ -35,6 +36,12 @@ const MAX_BODY_BYTES: u32 = 4 << 20;
 
 /// Maximum size of a file with certificates, in bytes.
 const MAX_CA_FILE_BYTES: u64 = 4 << 20;
+
+/// Length of the start of an error answer that the report shows, in characters.
+const QUOTED_ERROR_CHARS: usize = 300;
+
+/// Length of a part of a credential that keeps an error answer out of the report, in letters and digits.
+const CREDENTIAL_PART_BYTES: usize = 6;
 
 /// Request with all its inputs. Contains the slots of sensitive values, not the values.
 #[derive(Debug)]
@@ -164,36 +171,94 @@ impl HostContext {
             value.set_sensitive(true);
             builder = builder.header(name, value);
         }
+
         let invalid = |_| HostCallError::invalid("the URL is invalid");
         let answer = match &request.body {
             Some(body) => agent.run(builder.body(&self.resolve_text(body)?[..]).map_err(invalid)?),
             None => agent.run(builder.body(()).map_err(invalid)?),
         };
         let mut response = answer.map_err(|error| self.http_error(&error))?;
-        // The guest's own limit comes last, or it would show the length of a secret.
         let mut body = Vec::new();
         let mut reader = response.body_mut().as_reader();
         let read = reader.by_ref().take(u64::from(MAX_BODY_BYTES) + 1).read_to_end(&mut body);
         read.map_err(|error| self.http_error(&error.into()))?;
         drop(reader);
+
         let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
         let headers =
             response.headers().iter().map(|(name, value)| (name.to_string(), text(value)));
         let mut headers: Vec<(String, String)> = headers.collect();
         let values = headers.iter().flat_map(|(name, value)| [name.as_bytes(), value.as_bytes()]);
         let answer = values.chain([&body[..]]).collect::<Vec<_>>().join(&b'\n');
-        let withheld =
-            self.repeats_sent_secret(request, &answer)? || self.has_known_secret(&answer);
+        let is_encoded =
+            |(name, value): &(String, String)| name == "content-encoding" && value != "identity";
+        let withheld = self.repeats_sent_secret(request, &answer)?
+            || self.has_known_secret(&answer)
+            || (self.credentials(request).next().is_some() && headers.iter().any(is_encoded));
         if withheld {
             (headers, body) = Default::default();
         }
-        if body.len() > request.body_limit as usize {
+        Ok(Response { status: response.status().as_u16(), headers, body, withheld })
+    }
+
+    /// Sends the request of a guest.
+    ///
+    /// An error page may quote a part of the request, and the guest can move that cut into its credential. So it gets only
+    /// the status of such an answer, whatever the text is.
+    fn exchange(
+        &mut self,
+        agent: &Agent,
+        request: &HttpRequest,
+    ) -> Result<Response, HostCallError> {
+        let response = self.send(agent, request)?;
+        let status = response.status;
+        if !(200..300).contains(&status) && self.credentials(request).next().is_some() {
+            if let Some(text) = self.quotable_error(request, &response) {
+                self.log.add(Level::Info, &format!("the server answers {status}: {text}"));
+            }
+            return Ok(Response { status, headers: Vec::new(), body: Vec::new(), withheld: false });
+        }
+
+        // The guest's own limit comes last, or it would show the length of a secret.
+        if response.body.len() > request.body_limit as usize {
             let limit = request.body_limit;
             return Err(HostCallError::TooLarge(format!(
                 "the response has more than {limit} bytes"
             )));
         }
-        Ok(Response { status: response.status().as_u16(), headers, body, withheld })
+        Ok(response)
+    }
+
+    /// Returns the start of an error answer for the report, unless it has a part of a credential.
+    fn quotable_error(&self, request: &HttpRequest, response: &Response) -> Option<String> {
+        if response.status == 404 || response.body.is_empty() {
+            return None;
+        }
+        let text = str::from_utf8(&response.body).ok()?;
+        let start: String = text.trim().chars().take(QUOTED_ERROR_CHARS).collect();
+        let bare = without_escapes(start.as_bytes());
+
+        for credential in self.credentials(request) {
+            let mut forms = self.encoded_secrets(credential).ok()?;
+            forms.extend(credential.slots().filter_map(|slot| self.assets().secret(slot)));
+            for form in forms.iter().map(|form| without_escapes(form)) {
+                let mut parts = form.windows(CREDENTIAL_PART_BYTES);
+                if parts.any(|part| memmem::find(&bare, part).is_some()) {
+                    return Some("(withheld, since it quotes a credential)".to_owned());
+                }
+            }
+        }
+        Some(start)
+    }
+
+    /// Returns the values of the headers with a secret that the module may not read.
+    fn credentials<'r>(&self, request: &'r HttpRequest) -> impl Iterator<Item = &'r GuestText> {
+        let values = request.headers.iter().map(|(_, value)| value);
+        values.filter(|value| value.slots().any(|slot| self.is_credential(slot)))
+    }
+
+    fn is_credential(&self, slot: &str) -> bool {
+        !self.permissions().allows_form(slot, &SecretForm::Plain)
     }
 
     /// Returns true if `answer` has a secret of `request`, also with the escapes of JSON or a URL.

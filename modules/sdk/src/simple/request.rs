@@ -185,6 +185,9 @@ impl Request {
             _ if response.withheld => {
                 "the host withholds the response, which repeats a secret".to_owned()
             }
+            _ if response.body.is_empty() => {
+                return Err(Error::new(format!("`{line}` has the status {status}")));
+            }
             _ => String::from_utf8_lossy(&response.body).chars().take(ERROR_BODY_CHARS).collect(),
         };
         Err(Error::new(format!("`{line}` has the status {status}: {reason}")))

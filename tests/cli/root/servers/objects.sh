@@ -63,13 +63,26 @@ import http.server, itertools, json, pathlib, subprocess, sys
 
 port, ids = sys.argv[1], itertools.count(1)
 
+def is_hidden():
+    """The file `hidden` has the number of requests that still find the object `a`."""
+    counter = pathlib.Path("hidden")
+    left = int(counter.read_text() or 0) if counter.exists() else None
+    if left:
+        counter.write_text(str(left - 1))
+    return left == 0
+
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         print(self.headers["Authorization"], flush=True)
         path = pathlib.Path(port + self.path)
         if self.command != "GET" and subprocess.run(["sh", "hook", self.command + self.path]).returncode:
             return self.send_error(503)
-        found = path.read_text().split() if path.is_file() and not pathlib.Path("hidden").exists() else None
+        quote = pathlib.Path("quote")
+        if quote.exists():
+            head, _, tail = str(self.headers).partition("token-30")
+            self.error_message_format = "%(explain)s"
+            return self.send_error(400, explain=head + "token-30" if quote.read_text() == "start\n" else "ken-30" + tail)
+        found = path.read_text().split() if path.is_file() and not (self.path == "/a" and is_hidden()) else None
         if self.command == "PUT":
             new = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             found = found or [str(next(ids)), "-", "-"]
@@ -227,6 +240,21 @@ scenario() {
     begin; echo 90 one precious > 3001/a; site 'a a one 3001'; exits 0 apply
     touch hidden; echo 'rm hidden' > hook; exits 0 apply; : > hook
     exits 3 undo; holds a 'one precious'
+
+    : No removal and no replacement forgets an object that it has seen, wherever the server begins to hide it.
+    for seen in 1 2 3; do
+        for successor in 'b b one 3001' 'a b one 3001'; do
+            begin; site 'a a one 3001'; exits 0 apply
+            site "$successor"; echo $seen > hidden; apply > out || true
+            rm hidden; exits 0 apply; [ ! -e 3001/a ]
+        done
+    done
+
+    : A module gets no answer that quotes the start or the end of its token.
+    for side in start end; do
+        begin; site 'a a one 3001'; echo $side > quote; exits 1 apply; rm quote
+        says 'status 400'; omits en-30
+    done
 
     : An undo keeps a disowned object.
     begin; site 'a a one 3001'; exits 0 apply; site 'renamed a one 3001'; exits 0 apply; runtime disown site --state-dir state
