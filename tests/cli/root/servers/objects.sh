@@ -64,7 +64,7 @@ import http.server, itertools, json, pathlib, subprocess, sys
 port, ids = sys.argv[1], itertools.count(1)
 
 def is_hidden():
-    """The file `hidden` has the number of requests that still find the object `a`."""
+    """The file `hidden` has the number of requests that still find their object."""
     counter = pathlib.Path("hidden")
     left = int(counter.read_text() or 0) if counter.exists() else None
     if left:
@@ -80,9 +80,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         quote = pathlib.Path("quote")
         if quote.exists():
             head, _, tail = str(self.headers).partition("token-30")
-            self.error_message_format = "%(explain)s"
-            return self.send_error(400, explain=head + "token-30" if quote.read_text() == "start\n" else "ken-30" + tail)
-        found = path.read_text().split() if path.is_file() and not (self.path == "/a" and is_hidden()) else None
+            return self.send_error(400, explain=head + "token-30" if quote.read_text() == "start\n" else "en-30" + tail)
+        found = path.read_text().split() if path.is_file() and not is_hidden() else None
         if self.command == "PUT":
             new = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             found = found or [str(next(ids)), "-", "-"]
@@ -242,18 +241,17 @@ scenario() {
     exits 3 undo; holds a 'one precious'
 
     : No removal and no replacement forgets an object that it has seen, wherever the server begins to hide it.
-    for seen in 1 2 3; do
-        for successor in 'b b one 3001' 'a b one 3001'; do
-            begin; site 'a a one 3001'; exits 0 apply
-            site "$successor"; echo $seen > hidden; apply > out || true
-            rm hidden; exits 0 apply; [ ! -e 3001/a ]
-        done
+    # A run with a removal first makes a plan, which takes four requests.
+    for case in '5 b' '6 b' '7 b' '1 a' '2 a' '3 a'; do
+        begin; site 'a a one 3001'; exits 0 apply
+        site "${case#* } b one 3001"; echo "${case% *}" > hidden; apply > out || true
+        rm hidden; exits 0 apply; [ ! -e 3001/a ]
     done
 
     : A module gets no answer that quotes the start or the end of its token.
     for side in start end; do
         begin; site 'a a one 3001'; echo $side > quote; exits 1 apply; rm quote
-        says 'status 400'; omits en-30
+        says 400; if grep en-30 out; then false; fi
     done
 
     : An undo keeps a disowned object.

@@ -152,6 +152,25 @@ impl ResourceTurn<'_> {
         is_other && (self.resolved.is_removal() || self.has_recorded_name())
     }
 
+    /// Returns true if the first check of a deletion and the reading that has decided on it disagree about the
+    /// existence of an object of an API. The run would delete the object without a comparison, or forget it.
+    pub(super) fn contradicts_decision(
+        &mut self,
+        result: &Result<CheckResult, AttemptError>,
+    ) -> bool {
+        let is_found = match result {
+            Ok(CheckResult::NeedsApply(_)) => true,
+            Ok(CheckResult::InSync(_)) => false,
+            _ => return false,
+        };
+        let is_of_api = self.selectors().stable_id.is_some()
+            || self.resolved.module().description().server.is_some();
+
+        self.was_found.take() == Some(!is_found)
+            && is_of_api
+            && !self.resolved.admitted().grant.builtin
+    }
+
     /// Returns true if a foreign module has seen an object under the recorded name, and its check has then found none.
     /// A server whose answers lag does that.
     pub(super) fn has_lost_sight_of(

@@ -201,8 +201,8 @@ struct ResourceTurn<'a> {
     /// True if another object than the recorded one has its name, and the resource manages that
     /// from now on.
     is_adopted: bool,
-    /// True if the comparison before a removal has found no object of an API, and so has compared nothing.
-    was_missing: bool,
+    /// For a deletion: true if the reading that has decided on it has found the object.
+    was_found: Option<bool>,
     /// Stable id of the object that the last check has found.
     found_id: Option<String>,
     /// Stable id of the adopted object that this turn deletes for a replacement.
@@ -260,7 +260,7 @@ impl<'a> ResourceTurn<'a> {
             outputs: None,
             is_replacement: false,
             is_adopted: false,
-            was_missing: false,
+            was_found: None,
             found_id: None,
             adopted_id: None,
             written_files: Vec::new(),
@@ -474,8 +474,7 @@ impl<'a> ResourceTurn<'a> {
             return Ok(conclusion.into());
         }
 
-        let has_reappeared = self.was_missing && matches!(result, Ok(CheckResult::NeedsApply(_)));
-        if has_reappeared || self.has_lost_sight_of(&object, &result) {
+        if self.contradicts_decision(&result) || self.has_lost_sight_of(&object, &result) {
             let message = "one reading has found the object, and another has not".to_owned();
             return Ok(self
                 .refusal(message, "the answers of its server may lag; apply again")

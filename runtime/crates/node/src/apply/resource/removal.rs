@@ -499,6 +499,13 @@ impl ResourceTurn<'_> {
             return Some(other_object_reason(self.selectors()));
         }
 
+        self.was_found = match &found {
+            Ok(CheckResult::InSync(_)) => Some(true),
+            Ok(CheckResult::NeedsApply(needed)) => Some(needed.action != Action::Create),
+            _ => None,
+        };
+
+        let recorded = self.recorded()?;
         let needs_lost_secret = if is_builtin {
             has_only_credentials || !is_comparable
         } else {
@@ -522,11 +529,6 @@ impl ResourceTurn<'_> {
             Ok(CheckResult::InSync(_)) => None,
             Ok(_) if !is_builtin && matches!(object, RecordedObject::Same(_)) => {
                 not_compared(&"it exists, but the check has not found it")
-            }
-            Ok(CheckResult::NeedsApply(_)) => {
-                let has_server = self.resolved.module().description().server.is_some();
-                self.was_missing = !is_builtin && (has_id || has_server);
-                None
             }
             _ => None,
         }

@@ -23,6 +23,8 @@ pub(super) struct Replacement {
     changes: Vec<Change>,
     /// True if the recorded object gives way to one with another name, or in another place.
     is_relocation: bool,
+    /// True if the run has seen the old object.
+    is_seen: bool,
 }
 
 impl ResourceTurn<'_> {
@@ -63,7 +65,8 @@ impl ResourceTurn<'_> {
             Identity::Recorded => self.is_adopted = false,
             Identity::Other => self.is_adopted = true,
             Identity::Moved => {
-                return Ok(Some(Replacement { changes: relocating, is_relocation: true }));
+                let is_seen = matches!(object, RecordedObject::Same(_));
+                return Ok(Some(Replacement { changes: relocating, is_relocation: true, is_seen }));
             }
             Identity::Missed => {
                 let message = format!(
@@ -96,7 +99,11 @@ impl ResourceTurn<'_> {
         }
 
         let changes = self.changes_by_rules(&object, result, needed)?;
-        Ok((!changes.is_empty()).then_some(Replacement { changes, is_relocation: false }))
+        Ok((!changes.is_empty()).then_some(Replacement {
+            changes,
+            is_relocation: false,
+            is_seen: true,
+        }))
     }
 
     /// Returns the changes for which the rules of the type replace the object in its place.
@@ -268,7 +275,7 @@ impl ResourceTurn<'_> {
     /// object.
     pub(super) fn plan_replacement(
         &mut self,
-        Replacement { changes, is_relocation }: Replacement,
+        Replacement { changes, is_relocation, .. }: Replacement,
     ) -> Result<ResolvedResource, FailureVerdict> {
         self.report.action = Action::Replace;
         self.report.changes = changes;
@@ -331,6 +338,8 @@ impl ResourceTurn<'_> {
             _ => (None, &[][..]),
         };
 
+        let was_found = replacement.is_seen.then_some(true);
+
         // The old object must still be there if the new one is not valid.
         let removal = self.plan_replacement(replacement).and_then(|removal| {
             validation
@@ -353,6 +362,7 @@ impl ResourceTurn<'_> {
 
         let mut deletion = ResourceTurn {
             is_replacement: true,
+            was_found,
             recorded: self.recorded.clone(),
             adopted_id: self.adopted_id.take(),
             ..ResourceTurn::new(self.run, &removal, self.started)
