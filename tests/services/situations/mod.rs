@@ -39,6 +39,7 @@ fn files_and_accounts() {
         "file",
         "line",
         "mount",
+        "package",
         "permissions",
         "repository",
         "service",

@@ -39,7 +39,7 @@ struct Index {
 #[derive(Attributes)]
 struct RecommendsOption {
     /// If true, recommended packages are installed too. If omitted, the configuration of the node's
-    /// package manager decides.
+    /// package manager decides. Not with `source`.
     recommends: Option<bool>,
 }
 
@@ -122,6 +122,12 @@ impl OfferedOptions {
         }
         let recommends =
             if self.recommends { RecommendsOption::recommends(parameters)? } else { None };
+        if source.is_some() && recommends.is_some() {
+            let hint = "remove it, and change the default of the package manager with a `file`, such as `APT::Install-Recommends` in `/etc/apt/apt.conf.d`";
+            let error = Diagnostic::at("recommends", "`recommends` has no effect with `source`");
+            return Err(error.hint(hint).into());
+        }
+
         let (start_services, release) = if self.is_apt {
             (AptOptions::start_services(parameters)?, AptOptions::release(parameters)?)
         } else {
