@@ -16,3 +16,8 @@ test ! -e /etc/apt/keyrings/site.asc
 
 ## the short form of a PPA
 declare repository 'name = "team"; url = "ppa:team/tools"'; exits 65 apply; says launchpadcontent
+
+## the pin of an address with a login names its host
+declare repository 'name = "login"; url = "http://user:password@127.0.0.2:1"; priority = 600'; exits 2 apply
+grep -x 'Pin: origin "127.0.0.2"' /etc/apt/preferences.d/login
+declare repository 'name = "login"; ensure = "absent"'; exits 2 apply

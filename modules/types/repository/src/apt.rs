@@ -108,9 +108,6 @@ fn other_sources(path: &str) -> NodeResult<Vec<(String, Source)>> {
 /// of another source.
 pub fn conflict(path: &str, text: &str, has_priority: bool) -> NodeResult<Option<String>> {
     let own = parse_deb822_sources(text);
-    let host = |(address, _): &(String, String)| {
-        address.split(['/', ':']).next().unwrap_or_default().to_owned()
-    };
     let reason = |own: &Source, place: &str, other: &Source| {
         if own.key != other.key
             && own.releases.iter().any(|release| other.releases.contains(release))
@@ -119,7 +116,7 @@ pub fn conflict(path: &str, text: &str, has_priority: bool) -> NodeResult<Option
                 "{place}, has the same source with another key, which apt refuses; remove it"
             ));
         }
-        (has_priority && own.releases.iter().any(|own| other.releases.iter().any(|other| host(own) == host(other)))).then(|| {
+        (has_priority && own.releases.iter().any(|(own, _)| other.releases.iter().any(|(other, _)| host(own) == host(other)))).then(|| {
             format!("`priority` would also hold for {place}, which has the same host; pin the suite with a `file` in `/etc/apt/preferences.d`")
         })
     };
@@ -141,6 +138,13 @@ pub fn removal_obstacle(path: &str, key: &str) -> NodeResult<Option<String>> {
                 .then(|| format!("{place}, still has the repository; remove that file"))
         }
     }))
+}
+
+/// Returns the host of an address without its scheme, as a pin names it.
+pub fn host(address: &str) -> &str {
+    let authority = address.split('/').next().unwrap_or_default();
+    let server = authority.rsplit('@').next().unwrap_or_default();
+    server.split(':').next().unwrap_or_default()
 }
 
 fn release(address: &str, suite: &str) -> (String, String) {

@@ -344,11 +344,7 @@ impl Manager {
         };
         match self {
             Self::Apt => {
-                let host = url
-                    .split("://")
-                    .nth(1)
-                    .and_then(|rest| rest.split(['/', ':']).next())
-                    .unwrap_or_default();
+                let host = url.split("://").nth(1).map(apt::host).unwrap_or_default();
                 let pin = |priority| {
                     vec![
                         "Package: *".to_owned(),
