@@ -21,3 +21,7 @@ declare repository 'name = "team"; url = "ppa:team/tools"'; exits 65 apply; says
 declare repository 'name = "login"; url = "http://user:password@127.0.0.2:1"; priority = 600'; exits 2 apply
 grep -x 'Pin: origin "127.0.0.2"' /etc/apt/preferences.d/login
 declare repository 'name = "login"; ensure = "absent"'; exits 2 apply
+
+## a pin does not reach a second repository of the same run
+declare repository 'name = "one"; url = "http://127.0.0.3:1/one"; priority = 600' repository 'name = "two"; url = "http://127.0.0.3:1/two"'
+not runtime apply > output 2>&1; says 'same host'; test ! -e /etc/apt/preferences.d/one

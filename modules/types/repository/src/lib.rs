@@ -10,10 +10,10 @@ use openpgp::Fingerprint;
 use runtime_sdk::files::Content;
 use runtime_sdk::node::{not_supported, unchanged};
 use runtime_sdk::{
-    Action, Asset, AssetRef, AttributeType, Capability, Change, Compiled, Context, Definition,
-    DefinitionResult, Diagnostic, Effect, FileName, Footprint, HostCall as _, InterruptedOperation,
-    NodeResult, Outcome, Parameters, Presence, Progress, Semantics, StateType, TestedState, Type,
-    Value, assets, facts, json,
+    Action, Asset, AssetRef, AttributeType, Capability, Change, Compiled, Conflict, Context,
+    Definition, DefinitionResult, Diagnostic, Effect, FileName, Footprint, HostCall as _,
+    InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress, ResourceId,
+    Semantics, StateType, TestedState, Type, Value, assets, facts, json,
 };
 use serde::{Deserialize, Serialize};
 use text_files::text_file::{UNCHANGED, observe, read_text};
@@ -547,6 +547,29 @@ pub struct State {
 
 impl StateType for Repository {
     type State = State;
+
+    /// A pin of apt holds for a whole host, so also for a repository that the run adds after it.
+    fn conflicts(group: &[(ResourceId, Desired)], _context: &Context) -> NodeResult<Vec<Conflict>> {
+        fn host(desired: &Desired) -> Option<&str> {
+            let url = desired.url.as_ref().filter(|_| desired.ensure == Presence::Present)?;
+            url.0.split("://").nth(1).map(apt::host)
+        }
+
+        let mut conflicts = Vec::new();
+        for (id, pinned) in group.iter().filter(|(_, desired)| desired.priority.is_some()) {
+            let Some(own_host) = host(pinned) else { continue };
+            let mut others = group.iter().filter(|(other_id, _)| other_id != id);
+            if let Some((other_id, _)) = others.find(|(_, other)| host(other) == Some(own_host))
+                && Manager::of_node()? == Manager::Apt
+            {
+                conflicts.push(Conflict {
+                    resources: vec![id.clone(), other_id.clone()],
+                    message: format!("`priority` of `{id}` would also hold for `{other_id}`, which has the same host; pin the suite with a `file` in `/etc/apt/preferences.d`"),
+                });
+            }
+        }
+        Ok(conflicts)
+    }
 
     fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         let manager = Manager::of_node()?;
