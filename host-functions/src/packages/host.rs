@@ -208,15 +208,27 @@ impl packages::Host for HostContext {
         match result {
             // The index keeps its age, so the next run tries again. A package that only that source has is not found.
             Err(error) if manager.driver().is_dead_source(&error) => {
-                let _ = self.log.add(
-                    crate::log::Level::Warning,
-                    &format!("a source of packages does not answer: {error}"),
-                );
+                let text = error.to_string();
+                let cause = text.lines().find_map(|line| line.trim().strip_prefix("E: "));
+                self.warn_of_source(cause.unwrap_or(&text));
                 node.packages().note_fetched(manager, began);
             }
-            result => node.packages().note_fetched(manager, result?),
+            result => {
+                let fetched = result?;
+                if let Some(reason) = &fetched.ignored {
+                    self.warn_of_source(reason);
+                }
+                node.packages().note_fetched(manager, fetched.began);
+            }
         }
         Ok(())
+    }
+}
+
+impl HostContext {
+    fn warn_of_source(&mut self, cause: &str) {
+        let message = format!("a source of packages does not work: {cause}");
+        self.log.add(crate::log::Level::Warning, &message);
     }
 }
 

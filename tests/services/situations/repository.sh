@@ -25,3 +25,9 @@ declare repository 'name = "login"; ensure = "absent"'; exits 2 apply
 ## a pin does not reach a second repository of the same run
 declare repository 'name = "one"; url = "http://127.0.0.3:1/one"; priority = 600' repository 'name = "two"; url = "http://127.0.0.3:1/two"'
 not runtime apply > output 2>&1; says 'same host'; test ! -e /etc/apt/preferences.d/one
+
+## a misspelled component
+mkdir -p /srv/parts/dists/one/main/binary-amd64; cd /srv/parts/dists/one; : > main/binary-amd64/Packages
+apt-ftparchive -o APT::FTPArchive::Release::Components=main release . > /srv/parts/Release; mv /srv/parts/Release .; cd /root/site
+echo 'deb [trusted=yes] file:/srv/parts one mian' > /etc/apt/sources.list.d/parts.list
+declare package 'name = "in-parts"'; exits 1 apply; rm /etc/apt/sources.list.d/parts.list; says "component 'mian'"

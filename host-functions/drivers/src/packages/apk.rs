@@ -148,13 +148,14 @@ impl Driver for Apk {
         run_change(tools, invocation.and(subjects.iter().map(|subject| subject.name.clone())))
     }
 
-    fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
+    fn refresh(&self, tools: &dyn Tools) -> Result<Option<String>, HostCallError> {
         run_change(
             tools,
             ToolInvocation::new(ToolMode::Fetch, APK, &["--no-progress"])
                 .and(lock_wait_options(tools))
                 .and(["update"]),
-        )
+        )?;
+        Ok(None)
     }
 
     fn index(&self) -> PackageIndex {

@@ -140,8 +140,8 @@ pub trait Driver: Sync {
         Ok(())
     }
 
-    /// Fetches the index.
-    fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError>;
+    /// Fetches the index. Returns the manager's words about a part of a source that it has ignored.
+    fn refresh(&self, tools: &dyn Tools) -> Result<Option<String>, HostCallError>;
 
     /// Returns the location of the index, and the files that show when it was fetched.
     fn index(&self) -> PackageIndex;

@@ -126,7 +126,7 @@ impl Driver for Pacman {
         run_change(tools, invocation.and(subjects.iter().map(|subject| subject.name.clone())))
     }
 
-    fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
+    fn refresh(&self, tools: &dyn Tools) -> Result<Option<String>, HostCallError> {
         run_change(
             tools,
             ToolInvocation::new(
@@ -134,7 +134,8 @@ impl Driver for Pacman {
                 PACMAN,
                 &["-S", "--refresh", "--noconfirm", "--noprogressbar"],
             ),
-        )
+        )?;
+        Ok(None)
     }
 
     fn index(&self) -> PackageIndex {

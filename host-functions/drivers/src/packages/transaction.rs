@@ -104,12 +104,19 @@ pub fn upgrade(
 }
 
 /// Fetches the index, and returns when that began. A failed fetch leaves the age of the index as it was.
-pub fn refresh(driver: &dyn Driver, tools: &dyn Tools) -> Result<SystemTime, HostCallError> {
+pub fn refresh(driver: &dyn Driver, tools: &dyn Tools) -> Result<FetchedIndex, HostCallError> {
     let index = driver.index();
     let before = index.save_times(tools.root())?;
     let began = SystemTime::now();
-    driver.refresh(tools).inspect_err(|_| before.restore())?;
-    index.mark_fetched(tools.root(), began).map(|()| began)
+    let ignored = driver.refresh(tools).inspect_err(|_| before.restore())?;
+    index.mark_fetched(tools.root(), began).map(|()| FetchedIndex { began, ignored })
+}
+
+/// Result of [`refresh`].
+pub struct FetchedIndex {
+    pub began: SystemTime,
+    /// The manager's words about a part of a source that it has ignored.
+    pub ignored: Option<String>,
 }
 
 /// Makes changes that are not in place yet, and reads all packages again.

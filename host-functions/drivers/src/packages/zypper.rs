@@ -183,7 +183,7 @@ impl Driver for Zypper {
 
     /// Also trusts the keys that repositories declare. Without a user to ask, zypper would reject
     /// them.
-    fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
+    fn refresh(&self, tools: &dyn Tools) -> Result<Option<String>, HostCallError> {
         let exported = tools.run(
             &zypper(ToolMode::Read, &["--non-interactive", "repos", "--export", "-"])
                 .scratch(SCRATCH_DIRECTORIES),
@@ -192,7 +192,8 @@ impl Driver for Zypper {
         if !keys.is_empty() {
             rpm::import_keys(tools, keys)?;
         }
-        run_change(tools, zypper(ToolMode::Fetch, &["--non-interactive", "--xmlout", "refresh"]))
+        run_change(tools, zypper(ToolMode::Fetch, &["--non-interactive", "--xmlout", "refresh"]))?;
+        Ok(None)
     }
 
     /// Each word matches the metadata file of one kind of repository.

@@ -301,7 +301,7 @@ impl Driver for Apt {
         mark(tools, "auto", subjects.iter().map(package_argument).collect())
     }
 
-    fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
+    fn refresh(&self, tools: &dyn Tools) -> Result<Option<String>, HostCallError> {
         // Makes an unreachable repository an error instead of a warning.
         let invocation = ToolInvocation::new(
             ToolMode::Fetch,
@@ -309,7 +309,10 @@ impl Driver for Apt {
             &["-q", "-o", "APT::Update::Error-Mode=any"],
         )
         .and(lock_timeout(tools));
-        run_change(tools, invocation.and(["update"]))
+        let output = run_for_output(tools, invocation.and(["update"]), ENVIRONMENT)?;
+
+        let skipped = output.lines().find(|line| line.contains("doesn't have the component"));
+        Ok(skipped.and_then(|line| line.split_once(" as ")).map(|(_, reason)| reason.to_owned()))
     }
 
     fn index(&self) -> PackageIndex {
@@ -519,9 +522,17 @@ fn run_change(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostC
 
 fn run_change_with_environment(
     tools: &dyn Tools,
-    mut invocation: ToolInvocation,
+    invocation: ToolInvocation,
     environment: &'static [(&'static str, &'static str)],
 ) -> Result<(), HostCallError> {
+    run_for_output(tools, invocation, environment).map(drop)
+}
+
+fn run_for_output(
+    tools: &dyn Tools,
+    mut invocation: ToolInvocation,
+    environment: &'static [(&'static str, &'static str)],
+) -> Result<String, HostCallError> {
     invocation.environment = environment;
     let mut finished = tools.run(&invocation)?;
     if finished.combined_output().contains("dpkg was interrupted") {
@@ -537,7 +548,7 @@ fn run_change_with_environment(
         finished = tools.run(&invocation)?;
     }
     match finished.code {
-        Some(0) => Ok(()),
+        Some(0) => Ok(finished.combined_output()),
         _ if finished.combined_output().contains("Could not get lock") => {
             Err(HostCallError::Busy(finished.failure("apt-get").to_string()))
         }

@@ -172,11 +172,12 @@ impl Driver for Dnf {
         }
     }
 
-    fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
+    fn refresh(&self, tools: &dyn Tools) -> Result<Option<String>, HostCallError> {
         run_change(
             tools,
             ToolInvocation::new(ToolMode::Fetch, DNF, &["-q", "-y", "--refresh", "makecache"]),
-        )
+        )?;
+        Ok(None)
     }
 
     /// dnf itself checks the time of `primary.xml`. It writes other files in these directories
