@@ -3,13 +3,16 @@
 use host_access::text::truncate;
 use host_access::{AccessRequest, AssetName, DenialRule, Domain, JOIN, NodePath, Permission};
 use host_base::error::HostCallError;
+use host_base::tree::resolve::{self, PathTarget};
 use host_drivers::accounts::change::{GroupChange, NewGroup, NewUser, UserChange};
 use host_drivers::accounts::entry::{Group, Login, PasswordAges, User};
 use host_drivers::accounts::name::check_name;
 use host_drivers::accounts::{AccountKind, MAX_ACCOUNT_NAME_BYTES, check_lookup, manage};
+use rustix::fs::OFlags;
 use zeroize::Zeroizing;
 
 use super::requests;
+use crate::log::Level;
 use crate::shared::bindings::runtime::host::accounts;
 use crate::shared::context::HostContext;
 use crate::shared::trace::Call;
@@ -85,6 +88,7 @@ impl accounts::Host for HostContext {
             let deadline = context.deadline();
             node.accounts().create_user(node.root(), &name, &user, hash.as_ref(), deadline)
         })?;
+        self.warn_of_missing_shell(user.shell.as_deref());
         let home = if user.make_home { user.home.as_ref() } else { None };
         home.map_or(Ok(()), |home| self.record_created(self.tree_paths(home.as_bytes())?))
     }
@@ -109,10 +113,7 @@ impl accounts::Host for HostContext {
             && let Some(user) = self.node().user(&name)?
         {
             for home in [&user.home].into_iter().chain(&change.home) {
-                host_base::tree::resolve::destination_for_program(
-                    self.node().root(),
-                    home.as_bytes(),
-                )?;
+                resolve::destination_for_program(self.node().root(), home.as_bytes())?;
             }
         }
         let hash = change.password.as_ref().map(|secret| self.password_hash(secret)).transpose()?;
@@ -121,7 +122,9 @@ impl accounts::Host for HostContext {
             let node = context.node();
             let deadline = context.deadline();
             node.accounts().change_user(node.root(), &name, &change, hash.as_ref(), deadline)
-        })
+        })?;
+        self.warn_of_missing_shell(change.shell.as_deref());
+        Ok(())
     }
 
     fn delete_user(&mut self, name: String) -> Result<(), HostCallError> {
@@ -200,6 +203,19 @@ impl accounts::Host for HostContext {
 
 /// Calls that a [trace](crate::shared::trace) can repeat.
 impl HostContext {
+    fn warn_of_missing_shell(&mut self, shell: Option<&str>) {
+        let Some(shell) = shell else { return };
+        let prevents_login = ["/nologin", "/false"].iter().any(|name| shell.ends_with(name));
+        let found = resolve::open(self.node().root(), shell.as_bytes(), OFlags::PATH);
+
+        if !prevents_login && found.is_ok_and(|found| !matches!(found, PathTarget::Opened { .. })) {
+            let message = format!(
+                "the shell `{shell}` is not installed, so the user cannot log in; declare its package, and `require` it"
+            );
+            self.log.add(Level::Warning, &message);
+        }
+    }
+
     pub(crate) fn find_account_traced(
         &mut self,
         kind: AccountKind,

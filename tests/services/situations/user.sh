@@ -2,3 +2,7 @@
 useradd -m first; useradd -o -u "$(id -u first)" -d /home/first second
 settles user 'name = "first"; ensure = "absent"'
 su second -c 'touch ~/file'
+
+## a shell that is not installed
+declare user 'name = "fisher"; shell = "/usr/bin/fish"'; exits 2 apply; says 'cannot log in'
+settles user 'name = "fisher"; shell = "/bin/sh"'
