@@ -21,3 +21,9 @@ systemctl enable --now /srv/linked.service
 settles service 'name = "linked"; enabled = false'
 systemctl restart linked; test "$(systemctl is-enabled linked)" = linked
 runtime undo; test "$(systemctl is-enabled linked)" = enabled
+
+## an enabled unit gets an alias
+printf '[Service]\nExecStart=sleep infinity\n[Install]\nWantedBy=multi-user.target\n' > /etc/systemd/system/named.service
+systemctl enable named; echo Alias=nickname.service >> /etc/systemd/system/named.service; systemctl daemon-reload
+settles service 'name = "named"; enabled = true'; systemctl cat nickname
+not runtime undo; test "$(systemctl is-enabled named)" = enabled

@@ -188,6 +188,7 @@ impl Systemd {
         }
         match unit.file_state.as_deref() {
             Some("indirect") => {}
+            Some("enabled") if definitions::lacks_alias(base, unit) => return Ok(Some(false)),
             // Any link in `/etc` counts as `enabled`, and none of a package does.
             Some(state @ ("enabled" | "disabled")) => {
                 return Ok(definitions::is_wanted(base, unit)

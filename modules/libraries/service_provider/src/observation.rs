@@ -23,7 +23,7 @@ pub enum Boot {
     Enabled,
     /// Enabled, but only until the next boot.
     UntilReboot,
-    /// Enabled, but not for the target that its definition names.
+    /// Enabled, but without a target or an alias that its definition names.
     Elsewhere,
     /// Enabled by its package, which disabling does not undo.
     ByPackage,

@@ -122,7 +122,7 @@ fn compare_boot(desired: &Desired, found: &Observation) -> AttributeComparison {
                 "set `masked = true`",
             );
         }
-        (true, Boot::Elsewhere) => "is not enabled for its usual target",
+        (true, Boot::Elsewhere) => "lacks a link of its `[Install]` section",
         (true, Boot::UntilReboot) => "is enabled only until the next boot",
         (true, Boot::Disabled) if !found.exists => "does not exist yet",
         (true, Boot::Disabled) => "is not enabled",
