@@ -17,3 +17,8 @@ psql -c 'CREATE DATABASE books' -c 'CREATE ROLE clerk LOGIN'
 psql books -c 'CREATE TABLE own ()' -c 'ALTER TABLE own OWNER TO clerk' -c 'CREATE TABLE other ()' -c 'GRANT SELECT ON other TO clerk'
 declare postgres_role 'name = "clerk"; ensure = "absent"'
 exits 1 apply; psql books -c 'TABLE own'
+
+## an absent grant of a dropped role
+psql -c 'CREATE DATABASE left_behind'
+declare postgres_grant 'role = "gone"; database = "left_behind"; on = "database"; privileges = ["connect"]; ensure = "absent"'
+exits 0 apply; not grep warning output

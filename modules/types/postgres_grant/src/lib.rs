@@ -110,7 +110,7 @@ impl Grant {
             return Ok(());
         }
         let select = format!(
-            "{} SELECT string_agg(DISTINCT lower(privilege_type), ', ') FROM objects, aclexplode(acl) a WHERE a.grantee = 0",
+            "{} SELECT string_agg(DISTINCT lower(privilege_type), ', ') FROM grantee, objects, aclexplode(acl) a WHERE a.grantee = 0",
             self.objects()
         );
         let of_public = psql(self.port, &self.database, select).query()?;
