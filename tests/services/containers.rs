@@ -108,6 +108,19 @@ fn container_follows_its_declaration(node: &ServiceTestMachine, engine: &str) {
             .contains("by-hand")
     );
     assert_eq!(show(), "by-run old");
+
+    // A mount keeps a replaced file, so the container needs a restart.
+    for note in ["first", "second"] {
+        let attributes = format!(
+            r#"name = "web"; engine = "{engine}"; image = "localhost/web:1"; ports = ["8080:80"]
+            volumes = ["/srv/note:/data/note"]; min_ready_seconds = 0"#
+        );
+        let file = resource("file", "note", &format!(r#"path = "/srv/note"; content = "{note}""#));
+        let _ = node
+            .converges(&(DELETING.to_owned() + &file + &resource("container", "web", &attributes)));
+        assert_eq!(show(), note);
+    }
+    let _ = node.converges(&(DELETING.to_owned() + &by_hand("by-run")));
 }
 
 #[test]

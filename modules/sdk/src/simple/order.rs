@@ -24,6 +24,11 @@ enum Others {
         path: String,
         entries: bool,
     },
+    /// Those of one type that change exactly this path. Their change is a refresh.
+    Writers {
+        type_name: &'static str,
+        path: String,
+    },
 }
 
 impl Order {
@@ -61,6 +66,12 @@ impl Order {
         }
     }
 
+    /// Subscribes to the resources of a type that change the file at this absolute path. A path with other
+    /// resources beneath it is a directory, and has no such subscription.
+    pub fn subscribe_to_file(type_name: &'static str, path: &str) -> Self {
+        Self { others: Others::Writers { type_name, path: path.to_owned() }, is_before: false }
+    }
+
     pub(super) fn edges(&self, id: &ResourceId, is_absent: bool, catalog: &Catalog) -> Vec<Edge> {
         let is_other = |peer: &Peer| peer.id != *id;
         let edge = |peer: &Peer, is_before: bool, reason| {
@@ -77,7 +88,9 @@ impl Order {
                 let peers = catalog.of_type(type_name).into_iter().filter(is_other);
                 peers.map(|peer| edge(&peer, self.is_before, reason.as_str())).collect()
             }
-            Others::Path { path, .. } if is_absent || crate::path::check(path).is_err() => {
+            Others::Path { path, .. } | Others::Writers { path, .. }
+                if is_absent || crate::path::check(path).is_err() =>
+            {
                 Vec::new()
             }
             Others::Path { path, entries } => {
@@ -93,6 +106,17 @@ impl Order {
                     .filter(|peer| peer.affected_paths.iter().any(is_near));
                 let peers = near.chain(catalog.above(path)).filter(is_other);
                 peers.map(|peer| edge(&peer, false, "it reads this path")).collect()
+            }
+            Others::Writers { type_name, path } => {
+                let is_writer =
+                    |peer: &Peer| peer.affected_paths.iter().any(|own| own == path.as_bytes());
+                let peers = catalog.within(path);
+                if !peers.iter().all(is_writer) {
+                    return Vec::new();
+                }
+
+                let writers = peers.iter().filter(|peer| peer.id.type_name == *type_name);
+                writers.map(|peer| Edge::refresh(id, &peer.id)).collect()
             }
             Others::One { type_name, key } => {
                 let edges =

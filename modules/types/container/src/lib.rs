@@ -412,14 +412,17 @@ impl Simple for Container {
 
     fn orders(&self) -> Vec<Order> {
         let sources = self.volumes.iter().filter_map(|volume| Mount::parse(volume)?.source);
-        let paths =
-            sources.filter(|source| source.starts_with('/')).map(|path| Order::after_path(&path));
-        paths
-            .chain([
-                Order::after("service", &[self.settings().engine.unit().into()]),
-                Order::after_all("registry_login"),
-            ])
-            .collect()
+        let mut orders = Vec::new();
+        for path in sources.filter(|source| source.starts_with('/')) {
+            orders.push(Order::after_path(&path));
+            // These types replace a file, and the mount keeps the old one until a restart.
+            let editors = ["file", "line", "block", "setting"];
+            orders.extend(editors.map(|editor| Order::subscribe_to_file(editor, &path)));
+        }
+
+        orders.push(Order::after("service", &[self.settings().engine.unit().into()]));
+        orders.push(Order::after_all("registry_login"));
+        orders
     }
 
     fn exists(&self) -> Result<bool> {
