@@ -21,7 +21,7 @@ const MAX_HEADERS: usize = 64;
 
 /// Starts of the names of headers that only the host sets, or that make a server take the request
 /// for another one than policy has seen. A compressed or partial response could hide a secret.
-const RESERVED_HEADERS: [&str; 19] = [
+const RESERVED_HEADERS: [&str; 20] = [
     "accept-encoding",
     "connection",
     "content-length",
@@ -41,7 +41,29 @@ const RESERVED_HEADERS: [&str; 19] = [
     "x-original-",
     "x-real-",
     "x-rewrite-",
+    "x-script-",
 ];
+
+/// The only headers of a module whose server the manifest names, besides those that end in [`HARMLESS_SUFFIXES`].
+/// Any other could mean another path or user to some server.
+const STANDARD_HEADERS: [&str; 14] = [
+    "accept",
+    "accept-language",
+    "authorization",
+    "cache-control",
+    "content-type",
+    "idempotency-key",
+    "if-match",
+    "if-modified-since",
+    "if-none-match",
+    "if-unmodified-since",
+    "prefer",
+    "user-agent",
+    "x-requested-by",
+    "x-requested-with",
+];
+
+const HARMLESS_SUFFIXES: [&str; 2] = ["-version", "-xsrf"];
 
 impl wit::Host for HostContext {
     fn read(&mut self, request: wit::Request) -> Result<wit::Response, HostCallError> {
@@ -70,6 +92,13 @@ impl HostContext {
     /// server might then repeat only a part of that secret.
     pub(super) fn http_request(&self, from: wit::Request) -> Result<HttpRequest, HostCallError> {
         let request = HttpRequest::try_from(from)?;
+        if self.permissions().has_server
+            && let Some((name, _)) = request.headers.iter().find(|(name, _)| !is_standard(name))
+        {
+            return Err(HostCallError::invalid(format!(
+                "only a type with a constant origin can set the header `{name}`"
+            )));
+        }
 
         // A server joins the headers with one name, which would pad the credential too.
         for (name, value) in &request.headers {
@@ -137,13 +166,22 @@ fn body_overrides_method(headers: &[(HeaderName, GuestText)], body: &GuestText) 
     !(is_json && members.is_ok()) && overrides_method(&body.plain_parts().collect::<String>())
 }
 
+fn is_standard(name: &HeaderName) -> bool {
+    STANDARD_HEADERS.contains(&name.as_str())
+        || HARMLESS_SUFFIXES.iter().any(|suffix| name.as_str().ends_with(suffix))
+}
+
 fn header_name(name: &str) -> Result<HeaderName, HostCallError> {
-    let name = HeaderName::try_from(name)
-        .map_err(|_| HostCallError::invalid("the name of a header is invalid"))?;
-    // Some servers read `_` and `.` as `-`.
-    let dashed = name.as_str().replace(['_', '.'], "-");
+    // Some servers read any other character as `-`, or take such a name for a variable of CGI.
+    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    let Some(name) = HeaderName::try_from(name).ok().filter(|_| is_plain) else {
+        return Err(HostCallError::invalid(
+            "the name of a header has only letters, digits and `-`",
+        ));
+    };
+
     let is_reserved = |reserved: &&str| {
-        dashed == *reserved || (reserved.contains('-') && dashed.starts_with(reserved))
+        name == *reserved || (reserved.contains('-') && name.as_str().starts_with(reserved))
     };
     match RESERVED_HEADERS.iter().find(|reserved| is_reserved(reserved)) {
         Some(reserved) => Err(HostCallError::invalid(format!("a module cannot set `{reserved}`"))),
@@ -154,6 +192,17 @@ fn header_name(name: &str) -> Result<HeaderName, HostCallError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn header_has_one_spelling() {
+        for name in ["Accept~Encoding", "SCRIPT_NAME", "X.Forwarded.For", "X-Script-Name", "Host"] {
+            assert!(header_name(name).is_err(), "{name}");
+        }
+        for (name, expected) in [("X-GitHub-Api-Version", true), ("Accept", true), ("Sudo", false)]
+        {
+            assert_eq!(is_standard(&header_name(name).unwrap()), expected, "{name}");
+        }
+    }
 
     #[test]
     fn body_cannot_name_another_method() {
