@@ -160,8 +160,15 @@ fn has_path(target: &HttpTarget, pattern: &PathPattern) -> bool {
     let (start, rest) =
         target.path().strip_prefix(literal).map_or(("", target.path()), |rest| (literal, rest));
     let as_read = start.to_owned() + &decoded(rest).replace('\\', "/");
+
+    // A proxy may pass the decoded path on. These characters then end it, and so may a space.
+    let is_special = |c: char| matches!(c, '?' | '#') || c.is_control();
+    let before_space = as_read.split(' ').next().unwrap_or_default();
+    let is_cut = as_read.contains(is_special) || as_read.contains("/ ");
+
+    let readings = [target.path(), &as_read, before_space];
     pattern.as_str() == target.path()
-        || [target.path(), &as_read].iter().all(|path| pattern.matches(path.as_bytes()))
+        || (!is_cut && readings.iter().all(|path| pattern.matches(path.as_bytes())))
 }
 
 impl FromStr for RequestPattern {
@@ -297,6 +304,17 @@ mod tests {
         }
         assert!(!matches("GET http://a/api/*", "GET", "http://a/api/b%2Fsecret"));
         assert!(matches("PUT http://a/api/%2F/*", "PUT", "http://a/api/%2F/b"));
+        for (path, is_covered) in [
+            ("b/c/d%20e", true),
+            ("b%20/c/d", false),
+            ("b/c/%20", false),
+            ("b/c/%3F", false),
+            ("b%23/c/d", false),
+            ("b/c/d%0D%0Ae", false),
+        ] {
+            let url = format!("http://a/{path}");
+            assert_eq!(matches("PUT http://a/*/c/*", "PUT", &url), is_covered, "{path}");
+        }
         assert!(!matches("PUT http://a/api/%2F/*", "PUT", "http://a/api/%2F/b%2Fsecret"));
         assert!(matches("* unix:/run/d.sock:/networks/**", "PUT", "unix:/run/d.sock:/networks/a"));
         assert!(matches("GET https://*.example.org/", "GET", "https://a.example.org"));
