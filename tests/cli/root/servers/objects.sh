@@ -192,6 +192,13 @@ scenario() {
     site 'a b one 3002'; sed -i /^removed/d site.hcl; apply || true
     [ -e 3001/a ]; [ -e 3002/a ]; exits 1 grep token-3002 3001.log
 
+    : A run does not delete the object that it has just found under another name of its server.
+    begin; site 'a a one 3001'; exits 0 apply
+    rmdir 3002; ln -s 3001 3002
+    site 'a a one 3002' 'b b one 3001'; exits 3 apply; says 'under another name'
+    sed -i 's/^text.*/&\nmeta { adopt = true }/' site.hcl; exits 3 apply
+    exits 3 apply; holds a 'one -'
+
     : An object that was there before stays the recorded one, although a twin has taken its place.
     begin; echo 90 one - > 3001/a
     site 'a a one 3001'; exits 0 apply

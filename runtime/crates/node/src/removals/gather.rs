@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use host_access::objects::http::parse_server;
 use host_access::{Domain, PATH};
 use host_functions::Node;
 use host_functions::retire::Retirement;
@@ -153,6 +154,11 @@ impl<'r> Survey<'r> {
         let is_other_account =
             user.as_ref().zip(removal.user_id).is_some_and(|(user, id)| user.id != id);
 
+        let of_api = description.filter(|description| description.server.is_some());
+        let namesake = of_api.and_then(|description| {
+            self.namesake_at_other_server(object, description.selectors.stable_id.as_deref())
+        });
+
         Departure {
             is_created: removal.is_created && !is_other_account,
             gives_access: removal.access.is_some(),
@@ -175,7 +181,11 @@ impl<'r> Survey<'r> {
             },
             dependent: self.foreign_dependent(object, &properties),
             change: self.change_of_secret_file(object, &properties),
-            ..Departure::default()
+            obstacle: namesake.map(|other| {
+                format!(
+                    "it must stay if the server of `{other}` is the same one under another name"
+                )
+            }),
         }
     }
 
@@ -311,6 +321,31 @@ impl<'r> Survey<'r> {
         })
     }
 
+    /// Returns a resource whose identity differs from the object's only in the server, unless both have different ids.
+    fn namesake_at_other_server(
+        &self,
+        object: Undeclared<'_>,
+        stable_id: Option<&str>,
+    ) -> Option<&ResourceId> {
+        let (old_server, old_names) = server_and_names(object.claims)?;
+        let id_in =
+            |outputs: &Option<serde_json::Value>| outputs.as_ref()?.get(stable_id?).cloned();
+        let old_id = id_in(&object.recorded.outputs);
+
+        let namesake = self.admitted.catalog.resources.iter().find(|other| {
+            // The record of an edited resource may describe another object.
+            let last = self.recorded.get(&other.id);
+            let current = last.filter(|last| other.state.desired() == Some(&last.inputs));
+            let new_id = current.and_then(|last| id_in(&last.outputs));
+
+            other.id.type_name == object.id.type_name
+                && (old_id.is_none() || new_id.is_none() || old_id == new_id)
+                && server_and_names(&other.claims)
+                    .is_some_and(|(server, names)| server != old_server && names == old_names)
+        })?;
+        Some(&namesake.id)
+    }
+
     /// The catalog does not say which object a skipped resource names.
     fn is_new_and_skipped(&self, resource: &Resource, undeclared: &ResourceId) -> bool {
         resource.state == CatalogState::Skipped
@@ -434,6 +469,14 @@ fn is_respelled(resource: &Resource, held: &[Claim]) -> bool {
     held.iter().filter(|old| old.is_in_own_domain()).any(|old| {
         resource.claims.iter().any(|new| new.domain == old.domain && letters(new) == letters(old))
     })
+}
+
+/// Returns the server and the other parts of the identity of an object of an API.
+fn server_and_names(claims: &[Claim]) -> Option<(String, Vec<serde_json::Value>)> {
+    let claim = claims.iter().find(|claim| claim.is_in_own_domain())?;
+    let mut names: Vec<serde_json::Value> = serde_json::from_slice(&claim.key.0).ok()?;
+    let position = names.iter().position(|name| name.as_str().and_then(parse_server).is_some())?;
+    Some((names.remove(position).as_str()?.to_owned(), names))
 }
 
 /// Returns true if no claim is on the whole content of the file.
