@@ -159,6 +159,8 @@ impl HostContext {
     }
 
     fn send(&self, agent: &Agent, request: &HttpRequest) -> Result<Response, HostCallError> {
+        self.check_resolved_size(request.texts())?;
+
         let HttpTarget { method, origin, path_and_query } = &request.target;
         let origin = if origin.starts_with(UNIX_ORIGIN) { "http://localhost" } else { origin };
         let mut builder =

@@ -38,6 +38,7 @@ impl HostContext {
         if !self.authorization().permits(&requests::change(&request)) {
             return Ok(None);
         }
+        self.check_resolved_size(request.texts())?;
         self.note_undo_step(request.texts().flat_map(GuestText::slots));
         let resolved = |text: &GuestText| {
             self.resolve_text(text).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())

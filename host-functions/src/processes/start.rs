@@ -310,6 +310,8 @@ impl HostContext {
                 resolve::open_directory(root, directory.as_bytes())?;
             }
         }
+
+        self.check_resolved_size(command.texts())?;
         let resolved = |text: &GuestText| self.resolve_text(text).map(SensitiveBytes::new);
         // The host has checked plain texts already.
         let without_nul = |text: &GuestText| match resolved(text)? {

@@ -218,6 +218,25 @@ impl HostContext {
         Ok(Zeroizing::new(pieces.chain([end.as_bytes()]).collect::<Vec<_>>().concat()))
     }
 
+    /// Fails if the texts of one call are too large with their sensitive values. Each of them can name the same large value.
+    pub(crate) fn check_resolved_size<'t>(
+        &self,
+        texts: impl Iterator<Item = &'t GuestText>,
+    ) -> Result<(), HostCallError> {
+        let mut size = 0;
+        for text in texts {
+            let values = self.encoded_secrets(text)?;
+            size += text.plain_parts().map(str::len).sum::<usize>();
+            size += values.iter().map(|value| value.len()).sum::<usize>();
+            if size > MAX_TEXT_BYTES {
+                return Err(HostCallError::TooLarge(format!(
+                    "the texts of a call have at most {MAX_TEXT_BYTES} bytes together"
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the sensitive values of a text, as they appear in it.
     pub(crate) fn encoded_secrets(
         &self,

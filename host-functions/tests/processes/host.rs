@@ -179,6 +179,21 @@ fn sensitive_value_reaches_only_the_program() {
 }
 
 #[test]
+fn sensitive_arguments_share_one_limit() {
+    let part = || {
+        let (slot, encoding) = ("exec.a/stdin".into(), "raw".into());
+        TextPart::Secret(SecretPart { slot, encoding, prefix: "a".repeat(256) })
+    };
+    let argument = || Text { parts: std::iter::repeat_with(part).take(256).collect() };
+    let mut invocation = shell("true");
+    invocation.arguments.extend(std::iter::repeat_with(argument).take(40));
+
+    let refused = attempt(Phase::Apply, |_| ()).run(invocation).unwrap_err();
+
+    assert!(refused.to_string().contains("bytes together"), "{refused}");
+}
+
+#[test]
 fn slot_of_other_resource_is_denied() {
     let mut invocation = shell("cat");
     invocation.stdin = Some(sensitive("exec.b/stdin"));
