@@ -117,6 +117,20 @@ fn program_opens_no_new_private_file_of_system() {
 }
 
 #[test]
+fn module_without_grant_reads_no_custom_fact() {
+    let case = case(Mounts::None, [call("facts#get", &["custom".into()], 1)]);
+    let world = World::of(&case);
+    world.machine.shell(
+        "mkdir -p /etc/runtime/facts.d; echo '\"canary-other-\"' > /etc/runtime/facts.d/a.json",
+    );
+
+    let applied = world.apply(&case.manifest(0), "-v");
+
+    assert_contains(&applied, "/etc/runtime/facts.d");
+    assert!(!applied.to_string().contains("guest saw other"), "{applied}");
+}
+
+#[test]
 fn module_without_grant_shows_no_log() {
     let read = json!({ "domain": "unit", "key": "bytes:other.service", "actions": ["read"] });
     let show = call("systemd#show-log", &["other.service".into()], 1);
