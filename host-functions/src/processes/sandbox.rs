@@ -394,7 +394,8 @@ fn find_private_system_paths(root: &Root) -> Vec<Vec<u8>> {
             };
             let path = join(&directory, &name);
             let is_directory = rustix::fs::FileType::from_raw_mode(stat.st_mode).is_dir();
-            if is_private(&stat) {
+            // The names in a directory that nobody can list may protect its files.
+            if is_private(&stat) || stat.st_mode & 0o004 == 0 {
                 private.push(path);
             } else if is_directory {
                 directories.push(path);

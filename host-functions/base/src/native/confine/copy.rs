@@ -412,11 +412,15 @@ fn add_dev_and_proc(top: &OwnedFd, view: &PrivateCopy) -> io::Result<()> {
     Ok(())
 }
 
-/// Hides the files of `proc` that only root may read, and the parameters of the kernel, which need a grant of their own.
+/// Hides the files of `proc` that only root may read, and the directories of the kernel. They have such files too, and
+/// its parameters need a grant of their own.
 fn hide_private_entries(proc: &OwnedFd) -> io::Result<()> {
     for name in resolve::entries(proc, "*") {
         let Ok(entry) = open_child(proc, &name) else { continue };
-        if name == b"sys" || name == b"keys" || fstat(&entry)?.st_mode & 0o004 == 0 {
+        let mode = fstat(&entry)?.st_mode;
+        let is_process = name.iter().all(u8::is_ascii_digit);
+        let is_of_kernel = FileType::from_raw_mode(mode).is_dir() && !is_process;
+        if is_of_kernel || name == b"keys" || mode & 0o004 == 0 {
             cover(entry)?;
         }
     }

@@ -119,7 +119,7 @@ fn is_private(file: BorrowedFd<'_>, public_mounts: &[u64]) -> bool {
         let opened = openat2(CWD, directory, PATH_ONLY, Mode::empty(), ResolveFlags::NO_SYMLINKS);
         match opened.and_then(|directory| describe(directory.as_fd())) {
             // On another mount, the program has moved a directory above it, and put its own in that place.
-            Ok(found) if found.stx_mnt_id != own.stx_mnt_id || found.stx_mode & 0o001 == 0 => {
+            Ok(found) if found.stx_mnt_id != own.stx_mnt_id || found.stx_mode & 0o005 != 0o005 => {
                 return true;
             }
             Ok(found) if is_mount_root(&found) => return false,
