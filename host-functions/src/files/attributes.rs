@@ -79,6 +79,12 @@ impl HostContext {
         )?;
         self.guard(request, &stat)?;
         let kind = FileKind::of(&stat)?;
+        let is_device = matches!(kind, FileKind::BlockDevice | FileKind::CharacterDevice);
+        if is_device && !self.permissions().grant.builtin {
+            let message = format!("`{}` is a device", resolved.display_path);
+            return Err(HostCallError::WrongKind(message));
+        }
+
         if kind != FileKind::Symlink {
             self.authorize_mode(request, with_defaults_from_stat(desired, &stat).mode)?;
             self.authorize_secret_readers(request, with_defaults_from_stat(desired, &stat))?;
