@@ -208,7 +208,7 @@ fn indirect_way_to_root(grant: &Grant) -> Option<&'static str> {
 
     if files.links && !files.write.is_empty() {
         Some("programs of root follow its links")
-    } else if (has_temporary_files || has_temporary_directory) && !grant.builtin {
+    } else if has_temporary_directory || (has_temporary_files && !grant.builtin) {
         Some("programs of root keep their temporary files in its paths")
     } else {
         None
