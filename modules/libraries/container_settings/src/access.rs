@@ -96,10 +96,13 @@ fn is_contained(option: &str) -> bool {
                 ["no-new-privileges", "no-new-privileges:true", "no-new-privileges=true"]
                     .contains(&value)
             }
-            "--tmpfs" => has_only(
-                value.split_once(':').unwrap_or_default().1,
-                &["exec", "gid", "mode", "nodev", "noexec", "nosuid", "ro", "rw", "size", "uid"],
-            ),
+            "--tmpfs" => {
+                let (target, options) = value.split_once(':').unwrap_or((value, ""));
+                let allowed =
+                    ["exec", "gid", "mode", "nodev", "noexec", "nosuid", "ro", "rw", "size", "uid"];
+                let is_plain = !target.contains("..") && !is_prepared_by_engine(target);
+                is_plain && has_only(options, &allowed)
+            }
             _ => false,
         }
 }
@@ -160,6 +163,8 @@ impl Settings {
             .or(self.networks.iter().find(|name| *name == "host"))
             // These labels make the container a part of a Compose project, and name the files that its undo starts.
             .or(self.labels.keys().find(|name| name.starts_with("com.docker.compose.")))
+            // With this label, the updates of podman restart any unit.
+            .or(self.labels.keys().find(|name| *name == "PODMAN_SYSTEMD_UNIT"))
             // An archive can replace the image of any other container.
             .or(self.archive.as_ref())
     }
@@ -193,7 +198,7 @@ mod tests {
     #[test]
     fn whatever_reaches_the_node_is_privileged() {
         let options = "--privileged --pid=host --ipc=host --device=/dev/sda --cap-add=sys_admin --cap-add=ALL --cap-add=KILL,SYS_ADMIN --volumes-from=a \
-    --network=container:a --security-opt=seccomp=unconfined --log-opt=path=/etc/cron.d/a --log-opt=max-size=1m,path=/a --tmpfs=/a:bind --memory=much --dns \
+    --network=container:a --security-opt=seccomp=unconfined --log-opt=path=/etc/cron.d/a --log-opt=max-size=1m,path=/a --tmpfs=/a:bind --tmpfs=/dev --tmpfs=/a/../proc/sys --memory=much --dns \
     --sysctl=kernel.core_pattern=x --sysctl=vm.swappiness=1";
         for option in options.split(' ') {
             assert!(!is_contained(option), "{option}");
