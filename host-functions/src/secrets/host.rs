@@ -9,6 +9,15 @@ use super::{MAX_COMPARISONS, count_use, requests};
 use crate::shared::bindings::runtime::host::{secrets, types};
 use crate::shared::context::HostContext;
 
+/// Returns true for what PostgreSQL or MySQL store in place of a password.
+fn is_database_hash(value: &[u8]) -> bool {
+    let has_digits = |start: &[u8], count| {
+        let digits = value.strip_prefix(start).unwrap_or_default();
+        digits.len() == count && digits.iter().all(u8::is_ascii_hexdigit)
+    };
+    value.starts_with(b"SCRAM-SHA-256$") || has_digits(b"md5", 32) || has_digits(b"*", 40)
+}
+
 impl secrets::Host for HostContext {
     fn matches(&mut self, slot: String, stored: Vec<u8>) -> Result<bool, HostCallError> {
         self.authorize(&requests::matches(&slot))?;
@@ -25,6 +34,13 @@ impl secrets::Host for HostContext {
         let scheme = HashScheme::parse(&scheme)
             .ok_or_else(|| HostCallError::invalid("this program does not know the scheme"))?;
         self.authorize(&requests::hash(&slot, scheme))?;
+
+        // For a foreign module, the refusal would tell something about the secret.
+        if self.permissions().grant.builtin && is_database_hash(&self.secret_value(&slot)?) {
+            return Err(HostCallError::invalid(
+                "the password is already a hash, so nobody could log in with it; give it in plain text",
+            ));
+        }
         self.derive_slot(false, |host| hashes::hash(scheme, &host.secret_value(&slot)?))
     }
 

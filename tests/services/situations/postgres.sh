@@ -22,3 +22,11 @@ exits 1 apply; psql books -c 'TABLE own'
 psql -c 'CREATE DATABASE left_behind'
 declare postgres_grant 'role = "gone"; database = "left_behind"; on = "database"; privileges = ["connect"]; ensure = "absent"'
 exits 0 apply; not grep warning output
+
+## a password that is already a hash
+psql -c "CREATE ROLE hashed LOGIN PASSWORD 'secret'"; stored() { psql -c "SELECT rolpassword FROM pg_authid WHERE rolname = 'hashed'"; }
+before=$(stored)
+for hash in "$before" md50123456789abcdef0123456789abcdef; do
+    declare postgres_role "name = \"hashed\"; password = sensitive(\"$hash\")"
+    exits 1 apply; says 'already a hash'; test "$(stored)" = "$before"
+done
