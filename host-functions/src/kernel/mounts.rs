@@ -173,7 +173,12 @@ mod tests {
     use super::*;
 
     fn mount(source: &str) -> Mount {
-        Mount { kind: "x".into(), source: source.into(), options: Vec::new() }
+        Mount {
+            kind: "x".into(),
+            source: source.into(),
+            options: Vec::new(),
+            subtree: String::new(),
+        }
     }
 
     #[test]

@@ -69,10 +69,8 @@ impl HostContext {
             .node()
             .real_directory(path.as_bytes())
             .and_then(|real| mounts::read()?.remove(&real));
-        mount.map_or(ObjectState::Absent, |Mount { kind, source, options }| ObjectState::Mount {
-            source,
-            kind,
-            options,
+        mount.map_or(ObjectState::Absent, |Mount { kind, source, options, subtree }| {
+            ObjectState::Mount { source, kind, options, subtree }
         })
     }
 
@@ -89,14 +87,16 @@ impl HostContext {
     ) -> Result<(), HostCallError> {
         self.check_directories_above(path.as_bytes())?;
         let origin = |state: &ObjectState| match state {
-            ObjectState::Mount { source, kind, .. } => Some((source.clone(), kind.clone())),
+            ObjectState::Mount { source, kind, subtree, .. } => {
+                Some([source, kind, subtree].map(String::clone))
+            }
             _ => None,
         };
         let present = origin(&self.mount_state(path));
         if present.is_some() && present != origin(earlier) {
             self.mount_tool(&[UNMOUNT, path])?;
         }
-        let ObjectState::Mount { source, kind, options } = earlier else { return Ok(()) };
+        let ObjectState::Mount { source, kind, options, .. } = earlier else { return Ok(()) };
         if present != origin(earlier) {
             match self.mount_tool(&[MOUNT, path]) {
                 Err(_) if !source.starts_with('/') => self.mount_tool(&[

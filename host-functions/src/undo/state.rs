@@ -133,6 +133,8 @@ pub(crate) enum ObjectState {
         source: String,
         kind: String,
         options: Vec<String>,
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        subtree: String,
     },
 }
 
@@ -262,7 +264,7 @@ impl ObjectState {
                 format!("{} lines", value.lines().count())
             }
             Self::Value(value) => value.trim().to_owned(),
-            Self::Mount { source, kind, options } => {
+            Self::Mount { source, kind, options, .. } => {
                 format!("{source} {kind} {}", options.join(","))
             }
         })

@@ -23,3 +23,8 @@ place='path = "/srv/private"; device = "tmpfs"; fstype = "tmpfs"'
 settles mount "$place; options = [\"mode=755\"]"
 declare mount "$place; options = [\"mode=700\"]"
 exits 1 apply; says 'mode=700'
+
+## the undo of another source of a bind mount, on the same disk
+mkdir /srv/first /srv/second; touch /srv/first/first; bind='path = "/srv/bound"; fstype = "none"; options = ["bind"]'
+settles mount "$bind; device = \"/srv/first\""; settles mount "$bind; device = \"/srv/second\""
+runtime undo; test -e /srv/bound/first

@@ -18,7 +18,7 @@ pub(super) fn gather(root: &Root) -> Option<Json> {
     }
     let to_entry = |(path, mount): (Vec<u8>, Mount)| {
         let size = mount.is_local().then(|| size(&path)).flatten();
-        let Mount { kind, source, options } = mount;
+        let Mount { kind, source, options, .. } = mount;
         (
             escape_bytes(&path),
             json!({ "type": kind, "source": source, "options": options, "size_bytes": size }),
@@ -34,6 +34,8 @@ pub struct Mount {
     pub kind: String,
     pub source: String,
     pub options: Vec<String>,
+    /// Directory of the file system that a bind mount shows. Empty for the whole file system.
+    pub subtree: String,
 }
 
 impl Mount {
@@ -57,7 +59,8 @@ fn parse(content: &str) -> BTreeMap<Vec<u8>, Mount> {
 /// Parses a line of proc_pid_mountinfo(5).
 fn parse_mount(line: &str) -> Option<(Vec<u8>, Mount)> {
     let (before, after) = line.split_once(" - ")?;
-    let mut before = before.split(' ').skip(4);
+    let mut before = before.split(' ').skip(3);
+    let subtree = before.next()?.trim_start_matches('/');
     let path = before.next()?;
     let options = before.next()?;
     let mut after = after.split(' ');
@@ -68,7 +71,7 @@ fn parse_mount(line: &str) -> Option<(Vec<u8>, Mount)> {
     let own = if kind == "tmpfs" { after.next() } else { None };
     let own = own.into_iter().flat_map(|own| own.split(',')).filter(|option| option.contains('='));
     let options = options.split(',').chain(own).map(text).collect();
-    Some((unescape(path), Mount { kind, source, options }))
+    Some((unescape(path), Mount { kind, source, options, subtree: text(subtree) }))
 }
 
 /// Decodes the octal escapes of a field, such as `\040` for a space.
