@@ -28,3 +28,8 @@ exits 1 apply; says 'mode=700'
 mkdir /srv/first /srv/second; touch /srv/first/first; bind='path = "/srv/bound"; fstype = "none"; options = ["bind"]'
 settles mount "$bind; device = \"/srv/first\""; settles mount "$bind; device = \"/srv/second\""
 runtime undo; test -e /srv/bound/first
+
+## an entry keeps the comment at its end
+echo 'tmpfs /srv/noted tmpfs nodev 0 0 # scratch' >> /etc/fstab
+settles mount 'path = "/srv/noted"; device = "tmpfs"; fstype = "tmpfs"; options = ["noexec"]'
+grep 'noted tmpfs noexec 0 0 # scratch' /etc/fstab

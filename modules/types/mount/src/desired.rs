@@ -368,15 +368,18 @@ impl Desired {
             lines.list.push(entry.fields(&self.path, "0").join(" "));
             return lines.text(text);
         };
-        let fields =
-            entry.fields(&self.path, lines.list[at].split_whitespace().nth(4).unwrap_or("0"));
+        let dump =
+            lines.list[at].split_whitespace().take_while(|word| !word.starts_with('#')).nth(4);
+        let fields = entry.fields(&self.path, dump.unwrap_or("0"));
         let mut later = lines.list.split_off(at + 1);
         later.retain(|line| !self.is_own_entry(line));
         lines.list.extend(later);
         // The last two fields are optional.
-        let found = lines.list[at].split_whitespace().chain(["0", "0"]).take(6);
-        if !found.eq(fields.iter().map(String::as_str)) {
-            lines.list[at] = fields.join(" ");
+        let line = &lines.list[at];
+        let comment = [" #", "\t#"].iter().filter_map(|start| line.find(start)).min();
+        let (own, comment) = line.split_at(comment.unwrap_or(line.len()));
+        if !own.split_whitespace().chain(["0", "0"]).take(6).eq(fields.iter().map(String::as_str)) {
+            lines.list[at] = fields.join(" ") + comment;
         }
         lines.text(text)
     }
