@@ -33,3 +33,8 @@ runtime undo; test -e /srv/bound/first
 echo 'tmpfs /srv/noted tmpfs nodev 0 0 # scratch' >> /etc/fstab
 settles mount 'path = "/srv/noted"; device = "tmpfs"; fstype = "tmpfs"; options = ["noexec"]'
 grep 'noted tmpfs noexec 0 0 # scratch' /etc/fstab
+
+## a directory with files is bound onto itself
+mkdir /srv/itself; touch /srv/itself/file
+settles mount 'path = "/srv/itself"; device = "/srv/itself"; fstype = "none"; options = ["bind", "noexec"]'
+has noexec /srv/itself

@@ -328,7 +328,7 @@ impl StateType for Mount {
         let had_entry = Desired { entry: None, ..desired.clone() }.edit(&plain) != plain;
         let has_files = displaces_files
             && desired.path != "/"
-            && desired.mounted().is_some()
+            && desired.mounted().is_some_and(|entry| entry.device != desired.path)
             && !desired::is_kernel_mount_point(&desired.path)
             && {
                 let object = Object::open(path).before_change("open the mount point")?;
