@@ -55,7 +55,7 @@ fn parse(tuple: &str) -> Option<Entry> {
     else {
         return None;
     };
-    let word = word.split('_').next()?;
+    let (word, logging) = word.split_once('_').unwrap_or((word, ""));
     let action = [Action::Allow, Action::Deny, Action::Reject]
         .into_iter()
         .find(|action| action.word() == word.replace("limit", "allow"))?;
@@ -83,6 +83,9 @@ fn parse(tuple: &str) -> Option<Entry> {
         && entry.is_special
     {
         destination.clone_into(&mut words[index + 1]);
+    }
+    if !logging.is_empty() {
+        words.insert(words.iter().position(|word| word == "from")?, logging.to_owned());
     }
     Some(Entry { words, ..entry })
 }
@@ -256,7 +259,7 @@ mod tests {
             entries.iter().map(|entry| entry.words.join(" ")).collect::<Vec<_>>(),
             [
                 "allow in from any to any app OpenSSH",
-                "limit in on eth0 from 10.0.0.0/8 to any port 80,8000:8100 proto tcp comment hi",
+                "limit in on eth0 log from 10.0.0.0/8 to any port 80,8000:8100 proto tcp comment hi",
                 "deny in from 192.0.2.1 to any",
                 "allow in from 0.0.0.0/0 to any port 53 proto udp",
             ]
