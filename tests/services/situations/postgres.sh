@@ -30,3 +30,9 @@ for hash in "$before" md50123456789abcdef0123456789abcdef; do
     declare postgres_role "name = \"hashed\"; password = sensitive(\"$hash\")"
     exits 1 apply; says 'already a hash'; test "$(stored)" = "$before"
 done
+
+## a database that is read-only by default
+psql -c 'CREATE DATABASE frozen' -c 'CREATE ROLE visitor'; psql frozen -c 'CREATE TABLE old ()'
+psql -c 'ALTER DATABASE frozen SET default_transaction_read_only = on'
+settles postgres_grant 'role = "visitor"; database = "frozen"; on = "tables"; privileges = ["select"]'
+test "$(psql frozen -c "SELECT has_table_privilege('visitor', 'old', 'select')")" = t

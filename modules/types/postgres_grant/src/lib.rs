@@ -170,7 +170,7 @@ impl Grant {
             .map(|statement| format!("{} SELECT {statement} \\gexec\n", self.objects()));
         let needs_schema = self.on != ObjectKind::Database && !privileges.is_empty();
         let script = format!(
-            "BEGIN; SELECT pg_advisory_xact_lock(hashtext('runtime grant')), {}::regnamespace;\n{}COMMIT",
+            "BEGIN READ WRITE; SELECT pg_advisory_xact_lock(hashtext('runtime grant')), {}::regnamespace;\n{}COMMIT",
             literal(&identifier(if needs_schema { &self.schema } else { "pg_catalog" })),
             statements.collect::<String>()
         );
