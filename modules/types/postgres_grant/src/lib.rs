@@ -226,6 +226,11 @@ impl Simple for Grant {
         self.name.iter().try_for_each(|name| check_name("name", name))?;
         self.except.iter().try_for_each(|name| check_name("except", name))?;
         require(
+            self.on != ObjectKind::Functions || self.name.iter().all(|name| !name.ends_with(')')),
+            "name",
+            "must have no arguments: it covers all functions of that name",
+        )?;
+        require(
             !matches!(self.on, ObjectKind::Database | ObjectKind::Schema)
                 || (self.name.is_none() && self.except.is_empty()),
             "on",
