@@ -13,3 +13,9 @@ settles git 'path = "/srv/release"; url = "/srv/tagged"; revision = "v1"'
 git -C /srv/tagged tag -am v2 v2
 settles git 'path = "/srv/release"; url = "/srv/tagged"; revision = "v2"'
 test "$(git -C /srv/release describe)" = v2
+
+## a tag moves in the repository
+repository /srv/moving; git -C /srv/moving tag -am v1 v1
+settles git 'path = "/srv/moved"; url = "/srv/moving"; revision = "v1"'
+git -C /srv/moving commit -qm b --allow-empty; git -C /srv/moving tag -fam v1 v1
+exits 2 apply; exits 0 apply; test "$(git -C /srv/moved describe)" = v1

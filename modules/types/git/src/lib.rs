@@ -161,10 +161,15 @@ impl Checkout {
         Ok(self.submodules && status.query()?.lines().any(|line| !line.starts_with(' ')))
     }
 
-    /// Returns true if `name` is a tag that the checkout lacks. Builds take their version from `git describe`.
-    fn lacks_tag(&self, name: &str) -> Result<bool> {
-        Ok(name.starts_with("refs/tags/")
-            && self.optional(&["rev-parse", "--verify", "--quiet", name])?.is_none())
+    /// Returns true if `name` is a tag that the checkout lacks, or has at an earlier deployed commit. Builds take their
+    /// version from `git describe`.
+    fn lacks_tag(&self, name: &str, commit: &str) -> Result<bool> {
+        if !name.starts_with("refs/tags/") {
+            return Ok(false);
+        }
+        let find = |name: &str| self.optional(&["rev-parse", "--verify", "--quiet", name]);
+        let Some(tagged) = find(&format!("{name}^{{}}"))? else { return Ok(true) };
+        Ok(tagged != commit && (self.force || find(&format!("refs/deployed/{tagged}"))?.is_some()))
     }
 
     /// Runs a script in the checkout, and returns its first lines.
@@ -259,7 +264,7 @@ impl Simple for Checkout {
             (true, None) if self.has_other_submodules()? => {
                 format!("{head}, with other submodules")
             }
-            (true, None) if self.lacks_tag(&name)? => format!("{head}, without its tag"),
+            (true, None) if self.lacks_tag(&name, &commit)? => format!("{head}, without its tag"),
             (true, None) => self.revision.clone(),
         };
         let url = self
@@ -292,13 +297,13 @@ impl Simple for Checkout {
             "origin",
             &format!("+{name}:refs/deployed/{commit}"),
         ])?;
-        if self.lacks_tag(&name)? {
+        if self.lacks_tag(&name, &commit)? {
             run(&[
                 "fetch",
                 "--quiet",
                 "--no-recurse-submodules",
                 "origin",
-                &format!("{name}:{name}"),
+                &format!("+{name}:{name}"),
             ])?;
         }
 
