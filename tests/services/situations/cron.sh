@@ -9,3 +9,8 @@ settles cron "$job; schedule = \"0 2 * * *\""; grep ' root ' /etc/cron.d/report
 mkdir -p /var/spool/cron/crontabs; printf '#Ansible: cleanup\n0 1 * * * /bin/clean\n' > /var/spool/cron/crontabs/root
 declare cron 'name = "cleanup"; ensure = "absent"'
 exits 0 apply; says 'still runs'
+
+## a variable below the job stays there
+printf '0 1 * * * root /bin/early\nPATH=/opt/only\n' > /etc/cron.d/early
+settles cron 'name = "early"; command = "/bin/early"; schedule = "0 2 * * *"'
+test "$(tail -n 1 /etc/cron.d/early)" = PATH=/opt/only

@@ -251,11 +251,15 @@ impl Desired {
         let last = last.filter(|last| last.name == self.name).and_then(Self::job);
         let text = read_text(&path)?.unwrap_or_default();
         self.refuse_other_jobs(&text, last)?;
-        let foreign = self.foreign_lines(&text, last);
+        // A variable holds only for the jobs below it.
+        let above_job = text.split_inclusive('\n').take_while(|line| jobs(line).next().is_none());
+        let (above, below) = text.split_at(above_job.map(str::len).sum());
+        let [above, below] = [above, below].map(|lines| self.foreign_lines(lines, last));
+
         let mode = match observe(&path)? {
             _ if revealed.is_some() => 0o600,
             // Somebody else's variable may be a password.
-            Some(found) if !foreign.is_empty() => found.mode & 0o644,
+            Some(found) if !above.is_empty() || !below.is_empty() => found.mode & 0o644,
             _ => 0o644,
         };
         Ok([OwnedFile {
@@ -263,7 +267,7 @@ impl Desired {
             ..OwnedFile::new(
                 path,
                 "command",
-                job.map(|job| text_file::content(&(foreign + &job.text()))),
+                job.map(|job| text_file::content(&(above + &job.text() + &below))),
             )
         }])
     }
