@@ -14,3 +14,7 @@ exits 0 apply; says 'still runs'
 printf '0 1 * * * root /bin/early\nPATH=/opt/only\n' > /etc/cron.d/early
 settles cron 'name = "early"; command = "/bin/early"; schedule = "0 2 * * *"'
 test "$(tail -n 1 /etc/cron.d/early)" = PATH=/opt/only
+
+## cron would strip the quotes of a value
+declare cron "name = \"quoted\"; command = \"/bin/true\"; schedule = \"@daily\"; environment = { A = \"'a'\" }"
+exits 65 apply; says 'both ends'

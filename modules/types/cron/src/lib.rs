@@ -124,6 +124,7 @@ impl Desired {
             !value.contains(char::is_control)
                 && !value.contains('"')
                 && !value.ends_with(' ')
+                && !(value.starts_with('\'') && value.ends_with('\''))
                 && value.len() < MAX_LINE_BYTES
         };
         if self
@@ -136,7 +137,7 @@ impl Desired {
         }
         Err(Diagnostic::at(
             "environment",
-            "`environment` has an invalid name, or a value with a line break, a `\"` or a space at its end",
+            "`environment` has an invalid name, or a value with a line break, a `\"`, a space at its end or `'` at both ends",
         ))
     }
 
