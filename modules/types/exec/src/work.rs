@@ -193,6 +193,12 @@ fn run(desired: &Desired, ids: Ids) -> NodeResult<Finished> {
                 if desired.success_codes().contains(&code)
                     && !means_failure(desired, &finished) =>
             {
+                if finished.cut && desired.failed_if.is_some() {
+                    log::warning(
+                        "`failed_if` has seen only a part of the long output; filter it with `grep`",
+                    );
+                }
+
                 // A command often fails because its object exists, and `undo` would then delete that object.
                 if let Some(undo) = program::undo(desired, ids) {
                     processes::on_undo(&undo)
@@ -222,7 +228,8 @@ fn means_failure(desired: &Desired, finished: &Finished) -> bool {
 fn means_change(desired: &Desired, finished: &Finished) -> bool {
     match &desired.changed_if {
         None => true,
-        Some(ChangedIf::Prints(text)) => output_contains(finished, text),
+        // The text may be in the part that the host has dropped.
+        Some(ChangedIf::Prints(text)) => finished.cut || output_contains(finished, text),
         Some(ChangedIf::Always(always)) => *always,
     }
 }
@@ -451,5 +458,8 @@ mod tests {
         assert!(!is_unchanged(json!("out")));
         assert!(is_unchanged(json!("updated")));
         assert!(is_unchanged(json!(false)));
+
+        let long = Finished { cut: true, ..finished(Status::Exited(0)) };
+        assert!(!outcome(&desired(shell().set("changed_if", "updated")), &long).unwrap().unchanged);
     }
 }
