@@ -6,3 +6,7 @@ su second -c 'touch ~/file'
 ## a shell that is not installed
 declare user 'name = "fisher"; shell = "/usr/bin/fish"'; exits 2 apply; says 'cannot log in'
 settles user 'name = "fisher"; shell = "/bin/sh"'
+
+## a user comes back, whose home has passed to root
+settles user 'name = "returner"'; settles user 'name = "returner"; ensure = "absent"'
+declare user 'name = "returner"; comment = "back"'; exits 2 apply; says 'belongs to root'

@@ -32,9 +32,14 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
         (Presence::Present, None) => {
             let mut user = new_user(desired, checked);
             if let Some(home) = desired.identity().first_home() {
-                let is_missing = text_files::text_file::observe(&home)?.is_none();
+                let found = text_files::text_file::observe(&home)?;
+                if desired.home.is_none() && found.as_ref().is_some_and(|found| found.owner == 0) {
+                    runtime_sdk::log::warning(&format!(
+                        "`{home}` belongs to root, as after the deletion of a user; if these are the files of this user, declare `permissions` with an `owner` for them"
+                    ));
+                }
                 user.home = Some(home);
-                user.make_home = is_missing;
+                user.make_home = found.is_none();
             }
             progress.whole("create the user", accounts::create_user(&desired.name.0, &user))
         }
