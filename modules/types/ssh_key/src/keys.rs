@@ -49,7 +49,7 @@ impl Key {
         if data(&self.0).is_none() || self.0.trim() != self.0 || self.0.contains(char::is_control) {
             return invalid(
                 "`keys` contains a line that is no public key",
-                "write a key as in its `.pub` file: `ssh-ed25519 AAAA… comment`",
+                "write one key in each element, as in its `.pub` file: `ssh-ed25519 AAAA… comment`",
             );
         }
         if !is_complete(&self.0) {
