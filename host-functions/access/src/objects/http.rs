@@ -72,12 +72,19 @@ impl fmt::Display for HttpTarget {
 /// method. PHP reads several characters as `_`, and Rack drops brackets and backslashes.
 pub fn overrides_method(fields: &str) -> bool {
     let fields = decoded(fields).to_ascii_lowercase().replace('\\', "");
+    // PHP also ends a name at a NUL byte.
     let is_override = |field: &str| {
-        field.trim_start().trim_start_matches(['_', '.', '+', '[']).starts_with("method=")
-            && !field.starts_with("method=")
+        let rest =
+            field.trim_start().trim_start_matches(['_', '.', '+', '[']).strip_prefix("method");
+        rest.is_some_and(|rest| rest.starts_with(['=', '\0', '"', '\'', '\r', '\n']))
+            && !field.starts_with("method")
     };
+
+    let mut parts = fields.split("name=").skip(1).map(|name| name.trim_start_matches(['"', '\'']));
     let mut words = fields.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
-    fields.split(['&', ';']).any(is_override) || words.any(|word| word == "_method")
+    fields.split(['&', ';']).any(is_override)
+        || parts.any(is_override)
+        || words.any(|word| word == "_method")
 }
 
 /// Joins an origin and a path.
