@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use host_access::paths::is_kernel_path;
-use host_access::{AccessRequest, DenialRule, NodePath, is_beneath, join};
+use host_access::{AccessRequest, DenialRule, NodePath, is_beneath};
 use host_base::error::HostCallError;
 use host_base::tree::protected::ObjectImpact;
 use host_base::tree::resolve::{self, PathTarget};
@@ -41,7 +41,7 @@ impl HostContext {
         }
         // mount(8) starts in `/`, so `etc` may be a directory. `tmpfs` names nothing there.
         let source_path =
-            NodePath::parse(names.fold(b"/".to_vec(), |path, name| join(&path, name.as_bytes())))?;
+            NodePath::parse(format!("/{}", names.collect::<Vec<_>>().join("/")).into_bytes())?;
         let real_source = self.resolve_trusted_path(source_path.as_bytes())?;
         let source_type = match resolve::open(self.node().root(), &real_source, OFlags::PATH)? {
             PathTarget::Opened { fd, .. } => {
