@@ -64,7 +64,7 @@ import http.server, itertools, json, pathlib, subprocess, sys
 port, ids = sys.argv[1], itertools.count(1)
 
 def is_hidden():
-    """The file `hidden` has the number of requests that still find their object."""
+    """The file `hidden` has the number of requests that still find the object `a`."""
     counter = pathlib.Path("hidden")
     left = int(counter.read_text() or 0) if counter.exists() else None
     if left:
@@ -80,8 +80,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         quote = pathlib.Path("quote")
         if quote.exists():
             head, _, tail = str(self.headers).partition("token-30")
-            return self.send_error(400, explain=head + "token-30" if quote.read_text() == "start\n" else "en-30" + tail)
-        found = path.read_text().split() if path.is_file() and not is_hidden() else None
+            self.error_message_format = "%(explain)s"
+            return self.send_error(400, explain=head + "token-30" if quote.read_text() == "start\n" else "ken-30" + tail)
+        found = path.read_text().split() if path.is_file() and not (self.path == "/a" and is_hidden()) else None
         if self.command == "PUT":
             new = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             found = found or [str(next(ids)), "-", "-"]
@@ -258,7 +259,7 @@ scenario() {
     : A module gets no answer that quotes the start or the end of its token.
     for side in start end; do
         begin; site 'a a one 3001'; echo $side > quote; exits 1 apply; rm quote
-        says 400; if grep en-30 out; then false; fi
+        says 'status 400'; omits en-30
     done
 
     : An undo keeps a disowned object.
