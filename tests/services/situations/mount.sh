@@ -25,9 +25,9 @@ declare mount "$place; options = [\"mode=700\"]"
 exits 1 apply; says 'mode=700'
 
 ## the undo of another source of a bind mount, on the same disk
-mkdir /srv/first /srv/second; touch /srv/first/first; bind='path = "/srv/bound"; fstype = "none"; options = ["bind"]'
-settles mount "$bind; device = \"/srv/first\""; settles mount "$bind; device = \"/srv/second\""
-runtime undo; test -e /srv/bound/first
+mkdir /srv/old-source /srv/new-source; touch /srv/old-source/file; bind='path = "/srv/bound"; fstype = "none"; options = ["bind"]'
+settles mount "$bind; device = \"/srv/old-source\""; settles mount "$bind; device = \"/srv/new-source\""
+runtime undo; test -e /srv/bound/file
 
 ## an entry keeps the comment at its end
 echo 'tmpfs /srv/noted tmpfs nodev 0 0 # scratch' >> /etc/fstab

@@ -9,4 +9,4 @@ settles user 'name = "fisher"; shell = "/bin/sh"'
 
 ## a user comes back, whose home has passed to root
 settles user 'name = "returner"'; settles user 'name = "returner"; ensure = "absent"'
-declare user 'name = "returner"; comment = "back"'; exits 2 apply; says 'belongs to root'
+declare user 'name = "returner"; comment = "back"'; exits 2 apply --allow-older; says 'belongs to root'
