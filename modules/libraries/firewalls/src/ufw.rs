@@ -112,12 +112,9 @@ pub fn add_first_rules() -> Result<()> {
     if stored_rules("")?.contains("### tuple ###") || stored_rules("6")?.contains("### tuple ###") {
         return Ok(());
     }
-
-    // Without IPv6, the `firewall_rule` of such a source fails by itself.
-    let has_v6 = families()?.len() == 2;
     for rule in crate::declared::DeclaredRule::all()?.iter().filter(|rule| rule.action == "allow") {
         let ports = rule.ports.as_ref().map(|ports| ports.replace('-', ":"));
-        for source in rule.sources.iter().filter(|source| has_v6 || !source.contains(':')) {
+        for source in &rule.sources {
             let mut words = vec!["allow", "in"];
             words.extend(rule.interface.iter().flat_map(|name| ["on", name]));
             words.extend(["from", source, "to", "any"]);
