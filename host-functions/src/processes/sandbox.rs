@@ -110,6 +110,7 @@ impl HostContext {
         view.hidden.extend(self.secret_engine_directories().into_iter().map(OsString::from_vec));
         view.denied = self.denied_patterns().map(PathPattern::to_string).collect();
         view.requires_open_watch = self.may_see_denied_file(&grant.files.read)
+            || self.must_hide_private_system_files()
             || (view.known_secret_files.is_some()
                 && (!secret_directories.is_empty() || self.has_movable_secret()));
         view.memory_bytes.get_or_insert(FOREIGN_MEMORY_BYTES);
@@ -121,6 +122,15 @@ impl HostContext {
         view.is_read_only = self.may_see_denied_file(&patterns);
         view.visible = Some(visible);
         Ok(view)
+    }
+
+    /// Returns true if a private file that appears in `/usr` could be open to the program, and is not granted. A
+    /// rehearsal has only a copy of `/usr`, to which no other program of the node writes.
+    fn must_hide_private_system_files(&self) -> bool {
+        let read = &self.permissions().grant.files.read;
+        self.node().run_as().0 == 0
+            && host_base::rehearsal::settings().is_none()
+            && !read.iter().any(|pattern| pattern.covers_beneath(b"/usr"))
     }
 
     /// Returns the directories in which a wildcard of `read` may match a renamed or staged secret.

@@ -175,7 +175,11 @@ fn unwatched_program_does_not_start() {
     assert_contains(&apply(), "a new file in `deny`");
 
     let policy = world.machine.read(POLICY);
-    world.machine.write(POLICY, policy.replace("/data/*/spare/denied", "/srv/denied"));
+    let policy = policy.replace("/data/*/spare/denied", "/srv/denied");
+    world.machine.write(POLICY, &policy);
+    assert_contains(&apply(), "a private file in `/usr`");
+
+    world.machine.write(POLICY, policy.replace("read  = [", r#"read = ["/usr/**", "#));
     assert_contains(&apply(), "guest saw own");
 
     let _ = world
