@@ -22,11 +22,15 @@ const MAX_COMPARISONS: usize = 4;
 /// Maximum number of slots that the host derives in one attempt.
 const MAX_DERIVED_SLOTS: usize = 16;
 
+/// Maximum size of these values together, in bytes, for a module that is not built in.
+const MAX_DERIVED_BYTES: usize = 4 << 20;
+
 /// Uses of secrets in one attempt.
 #[derive(Debug, Default)]
 pub(crate) struct SecretUsage {
     comparisons: usize,
     derived_slots: usize,
+    derived_bytes: usize,
     comparisons_of_variables: usize,
 }
 
@@ -88,6 +92,15 @@ impl HostContext {
         let number = self.secret_usage.derived_slots;
         let slot = format!("{prefix}{DERIVED_SLOT}{number}");
         let value = derive(self)?;
+
+        self.secret_usage.derived_bytes += value.len();
+        if self.secret_usage.derived_bytes > MAX_DERIVED_BYTES && !self.permissions().grant.builtin
+        {
+            return Err(HostCallError::TooLarge(format!(
+                "the new slots of an attempt have at most {MAX_DERIVED_BYTES} bytes together"
+            )));
+        }
+
         let assets = WithDerivedSlot { others: self.assets().clone(), slot: slot.clone(), value };
         self.extend_assets(Arc::new(assets), is_asset.then(|| AssetName::Secret(slot.clone())));
         Ok(slot)
