@@ -168,10 +168,11 @@ fn has_path(target: &HttpTarget, pattern: &PathPattern) -> bool {
         target.path().strip_prefix(literal).map_or(("", target.path()), |rest| (literal, rest));
     let as_read = start.to_owned() + &decoded(rest).replace('\\', "/");
 
-    // A proxy may pass the decoded path on. These characters then end it, and so may a space.
-    let is_special = |c: char| matches!(c, '?' | '#') || c.is_control();
+    // A proxy may pass the decoded path on. A server then ends it at one of these characters or at a space, and drops an empty part.
+    let is_special = |c: char| matches!(c, '?' | '#' | ';') || c.is_control();
+    let is_cut = as_read[start.len()..].contains(is_special)
+        || ["//", "/ "].iter().any(|empty_part| as_read.contains(empty_part));
     let before_space = as_read.split(' ').next().unwrap_or_default();
-    let is_cut = as_read.contains(is_special) || as_read.contains("/ ");
 
     let readings = [target.path(), &as_read, before_space];
     pattern.as_str() == target.path()
@@ -311,11 +312,13 @@ mod tests {
         }
         assert!(!matches("GET http://a/api/*", "GET", "http://a/api/b%2Fsecret"));
         assert!(matches("PUT http://a/api/%2F/*", "PUT", "http://a/api/%2F/b"));
+        assert!(!matches("PUT http://a/api/**", "PUT", "http://a/api/%2F"));
         for (path, is_covered) in [
             ("b/c/d%20e", true),
             ("b%20/c/d", false),
             ("b/c/%20", false),
             ("b/c/%3F", false),
+            ("b/c/;", false),
             ("b%23/c/d", false),
             ("b/c/d%0D%0Ae", false),
         ] {
