@@ -92,12 +92,8 @@ impl HostContext {
     /// server might then repeat only a part of that secret.
     pub(super) fn http_request(&self, from: wit::Request) -> Result<HttpRequest, HostCallError> {
         let request = HttpRequest::try_from(from)?;
-        if self.permissions().has_server
-            && let Some((name, _)) = request.headers.iter().find(|(name, _)| !is_standard(name))
-        {
-            return Err(HostCallError::invalid(format!(
-                "only a type with a constant origin can set the header `{name}`"
-            )));
+        if self.permissions().has_server {
+            request.headers.iter().try_for_each(require_standard_header)?;
         }
 
         // A server joins the headers with one name, which would pad the credential too.
@@ -166,6 +162,21 @@ fn body_overrides_method(headers: &[(HeaderName, GuestText)], body: &GuestText) 
     !(is_json && members.is_ok()) && overrides_method(&body.plain_parts().collect::<String>())
 }
 
+fn require_standard_header((name, value): &(HeaderName, GuestText)) -> Result<(), HostCallError> {
+    // Each parser of multipart has its own spellings of the field `_method`.
+    let is_multipart = name == CONTENT_TYPE
+        && value.plain_parts().any(|text| text.to_ascii_lowercase().contains("multipart"));
+    if is_standard(name) && !is_multipart {
+        return Ok(());
+    }
+
+    let what =
+        if is_multipart { "a multipart body".to_owned() } else { format!("the header `{name}`") };
+    Err(HostCallError::invalid(format!(
+        "a type whose server the manifest names cannot send {what}; leave it out, or give the type a constant origin"
+    )))
+}
+
 fn is_standard(name: &HeaderName) -> bool {
     STANDARD_HEADERS.contains(&name.as_str())
         || HARMLESS_SUFFIXES.iter().any(|suffix| name.as_str().ends_with(suffix))
@@ -174,9 +185,9 @@ fn is_standard(name: &HeaderName) -> bool {
 fn header_name(name: &str) -> Result<HeaderName, HostCallError> {
     // Some servers read any other character as `-`, or take such a name for a variable of CGI.
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-    let Some(name) = HeaderName::try_from(name).ok().filter(|_| is_plain) else {
+    let (true, Ok(name)) = (is_plain, HeaderName::try_from(name)) else {
         return Err(HostCallError::invalid(
-            "the name of a header has only letters, digits and `-`",
+            "the name of a header is invalid; write it with letters, digits and `-` only",
         ));
     };
 
@@ -202,6 +213,13 @@ mod tests {
         {
             assert_eq!(is_standard(&header_name(name).unwrap()), expected, "{name}");
         }
+    }
+
+    #[test]
+    fn multipart_is_not_standard() {
+        let header = |value: &str| (CONTENT_TYPE, GuestText::Plain(value.to_owned()));
+        assert!(require_standard_header(&header("application/json")).is_ok());
+        assert!(require_standard_header(&header("Multipart/form-data; boundary=b")).is_err());
     }
 
     #[test]
