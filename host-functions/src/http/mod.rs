@@ -40,8 +40,8 @@ const MAX_CA_FILE_BYTES: u64 = 4 << 20;
 /// Length of the start of an error answer that the report shows, in characters.
 const QUOTED_ERROR_CHARS: usize = 300;
 
-/// Length of a part of a credential that keeps an error answer out of the report, in letters and digits.
-const CREDENTIAL_PART_BYTES: usize = 6;
+/// Length of a part of a secret that keeps an error answer out of the report, in letters and digits.
+const SECRET_PART_BYTES: usize = 6;
 
 /// Request with all its inputs. Contains the slots of sensitive values, not the values.
 #[derive(Debug)]
@@ -205,8 +205,8 @@ impl HostContext {
 
     /// Sends the request of a guest.
     ///
-    /// An error page may quote a part of the request, and the guest can move that cut into its credential. So it gets only
-    /// the status of such an answer, whatever the text is.
+    /// An error page may quote the start of the request. With a longer URL, the guest could make that quote end inside
+    /// its token. So it gets only the status of such an answer.
     fn exchange(
         &mut self,
         agent: &Agent,
@@ -231,7 +231,7 @@ impl HostContext {
         Ok(response)
     }
 
-    /// Returns the start of an error answer for the report, unless it has a part of a credential.
+    /// Returns the start of an error answer for the report, unless it has a part of a secret of the request.
     fn quotable_error(&self, request: &HttpRequest, response: &Response) -> Option<String> {
         if response.status == 404 || response.body.is_empty() {
             return None;
@@ -240,13 +240,13 @@ impl HostContext {
         let start: String = text.trim().chars().take(QUOTED_ERROR_CHARS).collect();
         let bare = without_escapes(start.as_bytes());
 
-        for credential in self.credentials(request) {
-            let mut forms = self.encoded_secrets(credential).ok()?;
-            forms.extend(credential.slots().filter_map(|slot| self.assets().secret(slot)));
+        for text in request.texts() {
+            let mut forms = self.encoded_secrets(text).ok()?;
+            forms.extend(text.slots().filter_map(|slot| self.assets().secret(slot)));
             for form in forms.iter().map(|form| without_escapes(form)) {
-                let mut parts = form.windows(CREDENTIAL_PART_BYTES);
+                let mut parts = form.windows(SECRET_PART_BYTES);
                 if parts.any(|part| memmem::find(&bare, part).is_some()) {
-                    return Some("(withheld, since it quotes a credential)".to_owned());
+                    return Some("(withheld, since it quotes a secret)".to_owned());
                 }
             }
         }

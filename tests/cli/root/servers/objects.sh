@@ -259,7 +259,7 @@ scenario() {
     : A module gets no answer that quotes the start or the end of its token.
     for side in start end; do
         begin; site 'a a one 3001'; echo $side > quote; exits 1 apply; rm quote
-        says 'status 400'; omits en-30
+        says 'status 400'; says 'quotes a secret'; omits en-30
     done
 
     : An undo keeps a disowned object.
