@@ -199,6 +199,7 @@ scenario() {
     site 'a a one 3002' 'b b one 3001'; exits 3 apply; says 'under another name'
     sed -i 's/^text.*/&\nmeta { adopt = true }/' site.hcl; exits 3 apply
     exits 3 apply; holds a 'one -'
+    sed -i '0,/adopt = true/s//control { if = false }/' site.hcl; apply || true; holds a 'one -'
 
     : An object that was there before stays the recorded one, although a twin has taken its place.
     begin; echo 90 one - > 3001/a

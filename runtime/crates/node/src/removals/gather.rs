@@ -156,7 +156,7 @@ impl<'r> Survey<'r> {
 
         let of_api = description.filter(|description| description.server.is_some());
         let namesake = of_api.and_then(|description| {
-            self.namesake_at_other_server(object, description.selectors.stable_id.as_deref())
+            self.namesake(object, description.selectors.stable_id.as_deref())
         });
 
         Departure {
@@ -182,9 +182,7 @@ impl<'r> Survey<'r> {
             dependent: self.foreign_dependent(object, &properties),
             change: self.change_of_secret_file(object, &properties),
             obstacle: namesake.map(|other| {
-                format!(
-                    "it must stay if the server of `{other}` is the same one under another name"
-                )
+                format!("it must stay if `{other}` declares the same object under another name")
             }),
         }
     }
@@ -321,12 +319,8 @@ impl<'r> Survey<'r> {
         })
     }
 
-    /// Returns a resource whose identity differs from the object's only in the server, unless both have different ids.
-    fn namesake_at_other_server(
-        &self,
-        object: Undeclared<'_>,
-        stable_id: Option<&str>,
-    ) -> Option<&ResourceId> {
+    /// Returns a resource whose identity differs from the object's only in the server or the type, unless both have different ids.
+    fn namesake(&self, object: Undeclared<'_>, stable_id: Option<&str>) -> Option<&ResourceId> {
         let (old_server, old_names) = server_and_names(object.claims)?;
         let id_in =
             |outputs: &Option<serde_json::Value>| outputs.as_ref()?.get(stable_id?).cloned();
@@ -338,10 +332,19 @@ impl<'r> Survey<'r> {
             let current = last.filter(|last| other.state.desired() == Some(&last.inputs));
             let new_id = current.and_then(|last| id_in(&last.outputs));
 
-            other.id.type_name == object.id.type_name
-                && (old_id.is_none() || new_id.is_none() || old_id == new_id)
-                && server_and_names(&other.claims)
-                    .is_some_and(|(server, names)| server != old_server && names == old_names)
+            let is_same_type = other.id.type_name == object.id.type_name;
+            let has_same_names = match last {
+                // The catalog does not say which object a skipped resource names.
+                Some(last) if other.state == CatalogState::Skipped => {
+                    let inputs = last.inputs.text();
+                    old_names.iter().all(|name| inputs.contains(&name.to_string()))
+                        && (is_same_type || inputs.contains("\"http"))
+                }
+                _ => server_and_names(&other.claims).is_some_and(|(server, names)| {
+                    names == old_names && (server != old_server || !is_same_type)
+                }),
+            };
+            has_same_names && (old_id.is_none() || new_id.is_none() || old_id == new_id)
         })?;
         Some(&namesake.id)
     }
