@@ -250,8 +250,7 @@ scenario() {
     exits 3 undo; holds a 'one precious'
 
     : No removal and no replacement forgets an object that it has seen, wherever the server begins to hide it.
-    # A run with a removal first makes a plan, which takes four requests.
-    for case in '5 b' '6 b' '7 b' '1 a' '2 a' '3 a'; do
+    for case in '1 b' '3 b' '5 b' '6 b' '7 b' '1 a' '2 a' '3 a'; do
         begin; site 'a a one 3001'; exits 0 apply
         site "${case#* } b one 3001"; echo "${case% *}" > hidden; apply > out || true
         rm hidden; exits 0 apply; [ ! -e 3001/a ]

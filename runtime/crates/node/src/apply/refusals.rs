@@ -97,6 +97,11 @@ pub fn hold_back_deletions(
     let options = WalkOptions { fail_fast: false, ..options };
     let reports = walk(&dry_run, catalog, copy, options, &NoObserver, runtime)?;
 
+    for (row, report) in rows.iter_mut().zip(&reports) {
+        row.was_seen = matches!(report.action, Action::Delete | Action::Replace)
+            || report.outcome == Outcome::Stuck;
+    }
+
     if !reports.iter().any(is_refusal) {
         return Ok(());
     }

@@ -44,6 +44,8 @@ pub struct Row {
     pub needed_by: Option<String>,
     /// True for a deletion whose files only runs have changed.
     pub is_untouched: bool,
+    /// True if the plan before this apply has found an object to delete or replace.
+    pub was_seen: bool,
     /// True for a deletion that waits for the resources which the run expects to refuse.
     pub is_held_back: bool,
     /// In a plan: the commands of the resource's health checks, as of the last apply.

@@ -163,11 +163,12 @@ impl ResourceTurn<'_> {
             Ok(CheckResult::InSync(_)) => false,
             _ => return false,
         };
-        let is_of_api = self.selectors().stable_id.is_some()
-            || self.resolved.module().description().server.is_some();
+        self.was_found.take() == Some(!is_found) && self.is_of_api()
+    }
 
-        self.was_found.take() == Some(!is_found)
-            && is_of_api
+    pub(super) fn is_of_api(&self) -> bool {
+        let has_server = self.resolved.module().description().server.is_some();
+        (has_server || self.selectors().stable_id.is_some())
             && !self.resolved.admitted().grant.builtin
     }
 

@@ -530,6 +530,9 @@ impl ResourceTurn<'_> {
             Ok(_) if !is_builtin && matches!(object, RecordedObject::Same(_)) => {
                 not_compared(&"it exists, but the check has not found it")
             }
+            Ok(_) if self.row.was_seen && self.is_of_api() => {
+                not_compared(&"it was there when this run began, and the next apply looks again")
+            }
             _ => None,
         }
     }

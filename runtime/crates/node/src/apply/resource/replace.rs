@@ -65,7 +65,7 @@ impl ResourceTurn<'_> {
             Identity::Recorded => self.is_adopted = false,
             Identity::Other => self.is_adopted = true,
             Identity::Moved => {
-                let is_seen = matches!(object, RecordedObject::Same(_));
+                let is_seen = self.row.was_seen || matches!(object, RecordedObject::Same(_));
                 return Ok(Some(Replacement { changes: relocating, is_relocation: true, is_seen }));
             }
             Identity::Missed => {
