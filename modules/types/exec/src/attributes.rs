@@ -59,12 +59,12 @@ pub struct Attributes {
     pub parallel: bool,
     /// Exit codes that count as success. Default: `[0]`.
     pub returns: Option<Vec<u8>>,
-    /// A command that prints this text fails, even with exit code 0. Only the first 64 KiB of each
-    /// output count, and the output must not be sensitive.
+    /// A command that prints this text fails, even with exit code 0. So does one with more than 64 KiB
+    /// in an output. The output must not be sensitive.
     pub failed_if: Option<String>,
     /// The command has changed something only if it prints this text. Otherwise the resource counts
     /// as unchanged, and subscribed resources are not refreshed. `false` is for commands that only
-    /// read. The limits of `failed_if` apply.
+    /// read. An output of more than 64 KiB counts as a change.
     pub changed_if: Option<ChangedIf>,
     /// Environment of the command. Unless you set them, it also has `HOME`, `USER` and `LOGNAME` of its user,
     /// and a `PATH` with the system's own directories. Each value may be sensitive.

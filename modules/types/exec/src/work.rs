@@ -193,12 +193,6 @@ fn run(desired: &Desired, ids: Ids) -> NodeResult<Finished> {
                 if desired.success_codes().contains(&code)
                     && !means_failure(desired, &finished) =>
             {
-                if finished.cut && desired.failed_if.is_some() {
-                    log::warning(
-                        "`failed_if` has seen only a part of the long output; filter it with `grep`",
-                    );
-                }
-
                 // A command often fails because its object exists, and `undo` would then delete that object.
                 if let Some(undo) = program::undo(desired, ids) {
                     processes::on_undo(&undo)
@@ -222,7 +216,7 @@ fn run(desired: &Desired, ids: Ids) -> NodeResult<Finished> {
 }
 
 fn means_failure(desired: &Desired, finished: &Finished) -> bool {
-    desired.failed_if.as_ref().is_some_and(|text| output_contains(finished, text))
+    desired.failed_if.as_ref().is_some_and(|text| finished.cut || output_contains(finished, text))
 }
 
 fn means_change(desired: &Desired, finished: &Finished) -> bool {
@@ -262,10 +256,14 @@ fn command_error(desired: &Desired, finished: &Finished, tries: u32) -> Lifecycl
     if let Some(text) = desired.failed_if.as_ref()
         && means_failure(desired, finished)
     {
-        let diagnostic = Diagnostic::at(
-            "failed_if",
-            format!("the command failed{after_attempts}: its output contains `{text}`"),
-        );
+        let diagnostic = if output_contains(finished, text) {
+            let message =
+                format!("the command failed{after_attempts}: its output contains `{text}`");
+            Diagnostic::at("failed_if", message)
+        } else {
+            Diagnostic::at("failed_if", format!("the output is too long to search it for `{text}`"))
+                .hint("shorten it, for example with `grep` or `--quiet`")
+        };
         return LifecycleError::Failed(Failure {
             effect_class: EffectClass::UnknownOutcome,
             diagnostic,
@@ -460,6 +458,7 @@ mod tests {
         assert!(is_unchanged(json!(false)));
 
         let long = Finished { cut: true, ..finished(Status::Exited(0)) };
+        assert!(means_failure(&desired(shell().set("failed_if", "error")), &long));
         assert!(!outcome(&desired(shell().set("changed_if", "updated")), &long).unwrap().unchanged);
     }
 }
