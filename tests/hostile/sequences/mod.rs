@@ -45,6 +45,9 @@ fn attack(generate: Generator, first_seed: u64, goes_on: impl Fn(u64) -> bool) -
             panic!("{violation}\n\nThe shortest sequence, from the seed {seed}:\n{case}");
         }
         count += 1;
+        if count % 20 == 0 {
+            eprintln!("{count} cases after {:.0?}", start.elapsed());
+        }
     }
     (count, coverage)
 }
