@@ -18,12 +18,26 @@ fn is_database_hash(value: &[u8]) -> bool {
     value.starts_with(b"SCRAM-SHA-256$") || has_digits(b"md5", 32) || has_digits(b"*", 40)
 }
 
+impl HostContext {
+    /// For a foreign module, the refusal would tell something about the secret.
+    fn refuse_database_hash(&self, password: &[u8]) -> Result<(), HostCallError> {
+        if self.permissions().grant.builtin && is_database_hash(password) {
+            return Err(HostCallError::invalid(
+                "the password is already a hash, so nobody could log in with it; give it in plain text",
+            ));
+        }
+        Ok(())
+    }
+}
+
 impl secrets::Host for HostContext {
     fn matches(&mut self, slot: String, stored: Vec<u8>) -> Result<bool, HostCallError> {
         self.authorize(&requests::matches(&slot))?;
         count_use(&mut self.secret_usage.comparisons, MAX_COMPARISONS, "comparisons of a secret")?;
         // Only a deletion has a slot without a value, and its `check` must still find the object.
         let Some(password) = self.assets().secret(&slot) else { return Ok(false) };
+        self.refuse_database_hash(&password)?;
+
         let is_allowed =
             |scheme: &HashScheme| self.permissions().allows_form(&slot, &SecretForm::Hash(*scheme));
         let scheme = hashes::scheme_of(&stored).filter(is_allowed);
@@ -34,13 +48,7 @@ impl secrets::Host for HostContext {
         let scheme = HashScheme::parse(&scheme)
             .ok_or_else(|| HostCallError::invalid("this program does not know the scheme"))?;
         self.authorize(&requests::hash(&slot, scheme))?;
-
-        // For a foreign module, the refusal would tell something about the secret.
-        if self.permissions().grant.builtin && is_database_hash(&self.secret_value(&slot)?) {
-            return Err(HostCallError::invalid(
-                "the password is already a hash, so nobody could log in with it; give it in plain text",
-            ));
-        }
+        self.refuse_database_hash(&self.secret_value(&slot)?)?;
         self.derive_slot(false, |host| hashes::hash(scheme, &host.secret_value(&slot)?))
     }
 

@@ -28,7 +28,7 @@ psql -c "CREATE ROLE hashed LOGIN PASSWORD 'secret'"; stored() { psql -c "SELECT
 before=$(stored)
 for hash in "$before" md50123456789abcdef0123456789abcdef; do
     declare postgres_role "name = \"hashed\"; password = sensitive(\"$hash\")"
-    exits 1 apply; says 'already a hash'; test "$(stored)" = "$before"
+    exits 1 plan; exits 1 apply; says 'already a hash'; test "$(stored)" = "$before"
 done
 
 ## a database that is read-only by default
