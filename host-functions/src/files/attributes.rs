@@ -81,7 +81,10 @@ impl HostContext {
         let kind = FileKind::of(&stat)?;
         let is_device = matches!(kind, FileKind::BlockDevice | FileKind::CharacterDevice);
         if is_device && !self.permissions().grant.builtin {
-            let message = format!("`{}` is a device", resolved.display_path);
+            let message = format!(
+                "`{}` is a device, which only a built-in type can change",
+                resolved.display_path
+            );
             return Err(HostCallError::WrongKind(message));
         }
 
