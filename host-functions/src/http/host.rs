@@ -94,6 +94,12 @@ impl HostContext {
         let request = HttpRequest::try_from(from)?;
         if self.permissions().has_server {
             request.headers.iter().try_for_each(require_standard_header)?;
+            // With an authority of its own, the module could have its token sent to an impostor.
+            if request.ca_file.is_some() {
+                return Err(HostCallError::invalid(
+                    "a type whose server the manifest names cannot set `ca-file`; add the authority to the certificates of the node",
+                ));
+            }
         }
 
         // A server joins the headers with one name, which would pad the credential too.
