@@ -561,10 +561,12 @@ impl Planner<'_> {
         if !self.context.foreign_modules.may_inherit(module, recorded.component) {
             return Err(format!("another module named `{}` has made it", id.type_name));
         }
-        // This version may find another object under a name that only the module understands.
+        // This version may find another object under a name that only the module understands. It may also take
+        // another attribute of the record for the server.
+        let has_server = module.module.description().server.is_some();
         if !module.grant.builtin
             && module.module.digest() != recorded.component
-            && claims.iter().any(Claim::is_in_own_domain)
+            && (has_server || claims.iter().any(Claim::is_in_own_domain))
         {
             return Err(
                 "another version of its module has made it; `ensure = \"absent\"` deletes it"
