@@ -109,8 +109,11 @@ impl ResolvedProvider {
 
     /// Attaches this provider to an attempt at the resource, with a separate host context.
     pub fn attach(&self, host: &mut HostContext, node: &Arc<Node>, assets: &Arc<dyn AssetSource>) {
-        let secret_limit = host.permissions().secret_limit.clone();
-        let permissions = Permissions { secret_limit, ..self.permissions.clone() };
+        let permissions = Permissions {
+            secret_limit: host.permissions().secret_limit.clone(),
+            holds_data: host.permissions().holds_data,
+            ..self.permissions.clone()
+        };
         let own = HostContext::new(
             Arc::clone(node),
             permissions,
