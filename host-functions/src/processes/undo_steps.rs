@@ -22,7 +22,8 @@ impl wit::Host for HostContext {
         if steps.len() > MAX_STEPS {
             return Err(HostCallError::TooLarge(format!("an undo has at most {MAX_STEPS} steps")));
         }
-        if self.permissions().holds_data {
+        // An undo could not compare the object before the steps of a provider.
+        if self.permissions().holds_data || self.is_provider {
             return Ok(false);
         }
 

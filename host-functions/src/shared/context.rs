@@ -106,6 +106,8 @@ pub struct HostContext {
     pub(crate) slots_of_undo: Option<BTreeSet<String>>,
     /// Slots of the credentials with which the module has read from a server. An undo needs them for its comparison.
     pub(crate) slots_of_reads: BTreeSet<String>,
+    /// True for the calls of a provider.
+    pub is_provider: bool,
     /// Paths that unconfined programs write, each with the objects that it had at first.
     pub(crate) program_outputs: BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>>,
     /// Last error of a host call, which can be shown although the messages of the guest are
@@ -172,6 +174,7 @@ impl HostContext {
             has_undo_command: false,
             slots_of_undo: None,
             slots_of_reads: BTreeSet::new(),
+            is_provider: false,
             program_outputs: BTreeMap::new(),
             last_error: None,
             is_of_host: false,

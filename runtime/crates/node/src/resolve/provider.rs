@@ -114,12 +114,14 @@ impl ResolvedProvider {
             holds_data: host.permissions().holds_data,
             ..self.permissions.clone()
         };
-        let own = HostContext::new(
+        let mut own = HostContext::new(
             Arc::clone(node),
             permissions,
             Arc::clone(assets),
             Instant::now() + self.limits.deadline,
         );
+        own.is_provider = true;
+
         host.set_provider(selected_provider(ProviderSetup {
             provider: self.provider.clone(),
             options: self.options_text.clone(),
