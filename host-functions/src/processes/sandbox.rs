@@ -110,7 +110,7 @@ impl HostContext {
         view.hidden.extend(self.secret_engine_directories().into_iter().map(OsString::from_vec));
         view.denied = self.denied_patterns().map(PathPattern::to_string).collect();
         view.requires_open_watch = self.may_see_denied_file(&grant.files.read)
-            || self.must_hide_private_system_files()
+            || self.must_hide_new_private_files()
             || (view.known_secret_files.is_some()
                 && (!secret_directories.is_empty() || self.has_movable_secret()));
         view.memory_bytes.get_or_insert(FOREIGN_MEMORY_BYTES);
@@ -124,13 +124,12 @@ impl HostContext {
         Ok(view)
     }
 
-    /// Returns true if a private file that appears in `/usr` could be open to the program, and is not granted. A
-    /// rehearsal has only a copy of `/usr`, to which no other program of the node writes.
-    fn must_hide_private_system_files(&self) -> bool {
-        let read = &self.permissions().grant.files.read;
+    /// Returns true if the program must not open a private file that appears while it runs. A module with `code` is
+    /// root anyway. A rehearsal has only a copy of the node, to which no other program writes.
+    fn must_hide_new_private_files(&self) -> bool {
         self.node().run_as().0 == 0
             && host_base::rehearsal::settings().is_none()
-            && !read.iter().any(|pattern| pattern.covers_beneath(b"/usr"))
+            && !self.permissions().grant.files.code
     }
 
     /// Returns the directories in which a wildcard of `read` may match a renamed or staged secret.

@@ -177,9 +177,9 @@ fn unwatched_program_does_not_start() {
     let policy = world.machine.read(POLICY);
     let policy = policy.replace("/data/*/spare/denied", "/srv/denied");
     world.machine.write(POLICY, &policy);
-    assert_contains(&apply(), "a private file in `/usr`");
+    assert_contains(&apply(), "a new private file");
 
-    world.machine.write(POLICY, policy.replace("read  = [", r#"read = ["/usr/**", "#));
+    world.machine.write(POLICY, policy.replace("read  = [", "code = true\nread = ["));
     assert_contains(&apply(), "guest saw own");
 
     let _ = world

@@ -158,7 +158,7 @@ impl<'a> OpenWatch<'a> {
     ) -> Result<Option<Self>, HelperError> {
         let watch = queue.and_then(|queue| Self::new(view, Arc::clone(queue), public_mounts));
         if view.requires_open_watch && !watch.as_ref().is_some_and(|watch| watch.is_complete) {
-            let doing = "watching for a moved secret, a new file in `deny`, or a private file in `/usr` (which `files { read = [\"/usr/**\"] }` would allow)";
+            let doing = "watching for a moved secret, a new file in `deny`, or a new private file (a module that you trust like root needs no such watch: `files { code = true }`)";
             return Err(Errno::NOTSUP).confining(doing);
         }
         Ok(watch)
