@@ -26,6 +26,9 @@ use crate::shared::node::Node;
 /// Maximum number of calls in a trace. Longer ones take too much memory.
 const MAX_CALLS: usize = 256;
 
+/// Maximum size of a trace, in bytes. A call can have a long argument, or the whole trace of a provider.
+const MAX_BYTES: usize = 64 << 10;
+
 /// Host calls of a check, with their answers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trace {
@@ -158,7 +161,13 @@ impl HostContext {
         // calls.
         let may_hold_secret = self.has_read_secret && !self.permissions().grant.builtin;
         let is_complete = !is_awaiting_answer && !is_spoiled && self.denial().is_none();
-        (is_complete && !may_hold_secret).then_some(Trace { steps, is_sensitive })
+        if !is_complete || may_hold_secret {
+            return None;
+        }
+
+        let mut bytes = Vec::new();
+        postcard::to_extend(&steps, &mut bytes).ok()?;
+        (bytes.len() <= MAX_BYTES).then_some(Trace { steps, is_sensitive })
     }
 
     /// Makes the calls again in `phase`, with all their permission checks. Returns the new trace if
@@ -310,6 +319,23 @@ mod root_tests {
         attempt.digest(handle).unwrap();
         also(attempt, handle);
         attempt.context.take_trace()
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn large_trace_is_dropped() {
+        let mut attempt = TestAttempt::new();
+        attempt.write("/srv/a", b"one");
+        let long_path = format!("/{}", "a".repeat(200)).repeat(15);
+
+        for (count, is_kept) in [(2, true), (30, false)] {
+            let found = trace(&mut attempt, |attempt, _| {
+                for _ in 0..count {
+                    attempt.open(&long_path).unwrap();
+                }
+            });
+            assert_eq!(found.is_some(), is_kept, "{count}");
+        }
     }
 
     #[test]
