@@ -352,8 +352,9 @@ fn firewall_declarations(resolved: &ResolvedCatalog) -> Vec<String> {
 /// Names each foreign module whose check may tell a server anything.
 fn server_warnings(admitted: &AdmittedBundle) -> impl Iterator<Item = Note> {
     let modules = admitted.modules.iter().filter(|(name, module)| {
-        !module.grant.builtin
-            && runtime_policy::can_change_server_in_plan(&module.grant)
+        let providers = admitted.providers.get(*name).into_iter().flat_map(|all| all.values());
+        let mut grants = providers.map(|provider| &provider.grant).chain([&module.grant]);
+        grants.any(|grant| !grant.builtin && runtime_policy::can_change_server_in_plan(grant))
             && admitted.catalog.resources.iter().any(|resource| resource.id.type_name == **name)
     });
     modules.map(|(name, _)| Note {
