@@ -27,3 +27,9 @@ printf '[Service]\nExecStart=sleep infinity\n[Install]\nWantedBy=multi-user.targ
 systemctl enable named; echo Alias=nickname.service >> /etc/systemd/system/named.service; systemctl daemon-reload
 settles service 'name = "named"; enabled = true'; systemctl cat nickname
 not runtime undo; test "$(systemctl is-enabled named)" = enabled
+
+## a running unit gets no alias that another unit waits for
+printf '[Service]\nExecStart=sleep infinity\n[Install]\nWantedBy=multi-user.target\nAlias=awaited.service\n' > /etc/systemd/system/busy.service
+printf '[Unit]\nAfter=awaited.service\n[Service]\nExecStart=sleep infinity\n' > /etc/systemd/system/waiting.service
+systemctl start busy waiting
+settles service 'name = "busy"; enabled = true'; systemctl is-active busy

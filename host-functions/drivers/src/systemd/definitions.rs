@@ -158,19 +158,22 @@ pub(super) fn is_wanted(base: &Path, unit: &Unit) -> Option<bool> {
     })
 }
 
-/// Returns true if no file has the name of an `Alias` of `unit`. One that another unit has taken is not missing.
-pub(super) fn lacks_alias(base: &Path, unit: &Unit) -> bool {
+/// Returns each `Alias` of `unit` whose name no file has. One that another unit has taken is not missing.
+pub(super) fn missing_aliases(base: &Path, unit: &Unit) -> Vec<String> {
     let exists = |alias: &String, directory: &str| {
         rustix::fs::statat(CWD, base.join(directory).join(alias), AtFlags::SYMLINK_NOFOLLOW).is_ok()
     };
     let kind = unit.id.rsplit('.').next();
-    read_install_section(base, unit).aliases.iter().any(|alias| {
+
+    let mut aliases = read_install_section(base, unit).aliases;
+    aliases.retain(|alias| {
         let is_plain =
             UnitName::parse(alias).is_ok() && !alias.contains('@') && !unit.id.contains('@');
         is_plain
             && alias.rsplit('.').next() == kind
             && !UNIT_DIRECTORIES.iter().any(|directory| exists(alias, directory))
-    })
+    });
+    aliases
 }
 
 impl InstallSection {

@@ -188,7 +188,7 @@ impl Systemd {
         }
         match unit.file_state.as_deref() {
             Some("indirect") => {}
-            Some("enabled") if definitions::lacks_alias(base, unit) => return Ok(Some(false)),
+            Some("enabled") if self.lacks_alias(unit, deadline)? => return Ok(Some(false)),
             // Any link in `/etc` counts as `enabled`, and none of a package does.
             Some(state @ ("enabled" | "disabled")) => {
                 return Ok(definitions::is_wanted(base, unit)
@@ -203,6 +203,27 @@ impl Systemd {
             with_deadline(deadline, unit::file_states(&manager, &also)).await
         })?;
         Ok(Some(!has_links && states.iter().flatten().all(|state| state != "disabled")))
+    }
+
+    /// Returns true if enabling `unit` would create and keep an alias.
+    ///
+    /// # Errors
+    /// Fails if systemd does not answer.
+    pub fn lacks_alias(&self, unit: &Unit, deadline: Instant) -> Result<bool, SystemdError> {
+        let Some(base) = &self.base else { return Ok(false) };
+        let aliases = definitions::missing_aliases(base, unit);
+        if aliases.is_empty() || unit.active_state != "active" {
+            return Ok(!aliases.is_empty());
+        }
+
+        self.request(deadline, move |manager| async move {
+            for alias in aliases {
+                if !is_known(&manager, &alias).await {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        })
     }
 
     /// Returns the init script of a generated service, or `None` for a unit with its own file.
@@ -426,12 +447,17 @@ async fn drop_harmful_aliases(
         return Ok(());
     }
     for (link, alias) in aliases.into_iter().filter(|(_, alias)| *alias != name.as_str()) {
-        if manager.call::<_, zbus::OwnedObjectPath>("GetUnit", &alias).await.is_ok() {
+        if is_known(manager, alias).await {
             // If the link stays, the verification of the service reports the lost process.
             let _ = rustix::fs::unlink(link.as_str());
         }
     }
     Ok(())
+}
+
+/// Returns true if systemd has a unit of this name in its memory, also a missing one that another unit names.
+async fn is_known(manager: &SystemdManager, name: &str) -> bool {
+    manager.call::<_, zbus::OwnedObjectPath>("GetUnit", &name).await.is_ok()
 }
 
 #[cfg(test)]
