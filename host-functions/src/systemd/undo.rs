@@ -200,6 +200,16 @@ impl HostContext {
         Ok(())
     }
 
+    /// Adds the aliases that an enabled unit has lost when it was disabled.
+    pub(crate) fn complete_aliases(&self, name: &str) -> Result<(), HostCallError> {
+        let (parsed, unit) = self.read_unit(name)?;
+        let lacks_alias = self.node().systemd().lacks_alias(&unit, self.deadline());
+        if lacks_alias.map_err(|error| to_host_error(&parsed, error))? {
+            self.complete_links(name)?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn unit_state(&self, name: &str) -> Result<ServiceState, HostCallError> {
         Ok(state(&self.read_unit(name)?.1))
     }

@@ -360,20 +360,26 @@ impl Undo {
                 context.restore_path(path, &earlier, &self.log.directory)
             }
             (ObjectName::Unit(name), ObjectState::Service(state)) => {
-                context.restore_unit(name, state, stage == UndoStage::StartServices)?;
+                let adds = stage == UndoStage::StartServices;
+                let removed_links = self.log.objects.iter().filter_map(|other| {
+                    let ObjectName::Path(TextOrBytes(path)) = &other.name else { return None };
+                    let is_own_link = other.before != ObjectState::Absent
+                        && super::record::is_enabling_link(path)
+                        && host_access::split(path)
+                            .is_some_and(|(_, link)| link == name.as_bytes());
+                    is_own_link.then_some(path)
+                });
+                let removed_links: Vec<_> = removed_links.collect();
+
+                if adds && !removed_links.is_empty() {
+                    context.complete_aliases(name)?;
+                }
+                context.restore_unit(name, state, adds)?;
+
                 // systemd calls a unit enabled as soon as one of its links is back.
-                let is_missing_link = |other: &ChangedObject| match &other.name {
-                    ObjectName::Path(TextOrBytes(path)) => {
-                        other.before != ObjectState::Absent
-                            && super::record::is_enabling_link(path)
-                            && host_access::split(path)
-                                .is_some_and(|(_, link)| link == name.as_bytes())
-                            && matches!(context.node().path_exists(path), Ok(false))
-                    }
-                    _ => false,
-                };
-                if stage == UndoStage::StartServices && self.log.objects.iter().any(is_missing_link)
-                {
+                let is_missing =
+                    |path: &&Vec<u8>| matches!(context.node().path_exists(path), Ok(false));
+                if adds && removed_links.iter().any(is_missing) {
                     context.complete_links(name)?;
                 }
                 Ok(())

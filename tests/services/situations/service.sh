@@ -33,3 +33,9 @@ printf '[Service]\nExecStart=sleep infinity\n[Install]\nWantedBy=multi-user.targ
 printf '[Unit]\nAfter=awaited.service\n[Service]\nExecStart=sleep infinity\n' > /etc/systemd/system/waiting.service
 systemctl start busy waiting
 settles service 'name = "busy"; enabled = true'; systemctl is-active busy
+
+## the undo of a disabled unit gives it its alias back
+printf '[Service]\nExecStart=sleep infinity\n[Install]\nWantedBy=multi-user.target\nAlias=second-name.service\n' > /etc/systemd/system/first-name.service
+systemctl enable --now first-name
+settles service 'name = "first-name"; ensure = "stopped"; enabled = false'
+runtime undo; systemctl restart second-name
