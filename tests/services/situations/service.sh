@@ -39,3 +39,7 @@ printf '[Service]\nExecStart=sleep infinity\n[Install]\nWantedBy=multi-user.targ
 systemctl enable --now first-name
 settles service 'name = "first-name"; ensure = "stopped"; enabled = false'
 runtime undo; systemctl restart second-name
+
+## a mask that lasts until the next boot
+printf '[Service]\nExecStart=sleep infinity\n' > /usr/lib/systemd/system/paused.service; systemctl mask --runtime paused
+settles service 'name = "paused"; masked = false'; systemctl start paused

@@ -423,7 +423,15 @@ async fn change_file(
             changes
         }
         FileChange::Mask => manager.call("MaskUnitFiles", &(names, runtime, force)).await?,
-        FileChange::Unmask => manager.call("UnmaskUnitFiles", &(names, runtime)).await?,
+        FileChange::Unmask => {
+            let mut changes = LinkChanges::new();
+            for is_until_reboot in [false, true] {
+                let arguments = (names.clone(), is_until_reboot);
+                changes
+                    .extend(manager.call::<_, LinkChanges>("UnmaskUnitFiles", &arguments).await?);
+            }
+            changes
+        }
     };
     Ok(!changes.is_empty())
 }
