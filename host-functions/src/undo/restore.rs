@@ -203,6 +203,8 @@ impl Undo {
         let LogPosition::Object(index) = self.steps[position].source else { return false };
         match &self.log.objects[index].before {
             ObjectState::Service(state) => state.is_active && stage == UndoStage::StartServices,
+            // A user may need the earlier id of its group.
+            ObjectState::Account(_) => true,
             _ => self.steps[position].effect == StepEffect::Create,
         }
     }

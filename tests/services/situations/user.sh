@@ -10,3 +10,8 @@ settles user 'name = "fisher"; shell = "/bin/sh"'
 ## a user comes back, whose home has passed to root
 settles user 'name = "returner"'; settles user 'name = "returner"; ensure = "absent"'
 declare user 'name = "returner"; comment = "back"'; exits 2 apply --allow-older; says 'belongs to root'
+
+## the undo of new ids for a user and its group
+useradd -m -u 3300 renumbered
+declare group 'name = "renumbered"; gid = 600' user 'name = "renumbered"; uid = 600; gid = 600'
+exits 2 apply; says 'chown -R'; runtime undo; test "$(id -u renumbered):$(id -g renumbered)" = 3300:3300
