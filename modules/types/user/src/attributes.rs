@@ -23,7 +23,7 @@ pub struct Attributes {
     pub uid: Option<AccountId>,
     /// Primary group: a name or a numeric id. The group must exist or be declared. If omitted, a
     /// new user gets the group with the user's own name, which is created if it is missing. If it
-    /// changes, files in the home directory get the new group.
+    /// changes, files in the home directory get the new group. They do not follow a new id of the same group.
     #[attribute(alias = "gid", identity, exported, role = NeededGroup)]
     pub group: Option<PrimaryGroup>,
     /// Names of the supplementary groups of the user.

@@ -172,7 +172,7 @@ fn primary_group_change(
         _ => json!(found.gid),
     });
     let reason = if found.is_some() {
-        "the primary group differs; files in the home directory get it too"
+        "the primary group differs; files in the home directory get it too, unless the group itself gets a new id"
     } else {
         REASON_NEW_USER
     };
