@@ -111,17 +111,17 @@ impl Driver for Apt {
         let finished = tools.run(&invocation)?;
         // apt-cache fails if it knows none of the packages, and omits single packages that it does
         // not know.
-        let mut offers = parse::policy(&finished.text());
+        let offers = parse::policy(&finished.text());
         if finished.code != Some(0)
             && !finished.combined_output().contains("No packages found")
             && !is_unknown_package(&finished)
         {
             return Err(finished.failure("apt-cache"));
         }
-        Ok(subjects
-            .iter()
-            .map(|subject| offers.remove(&package_argument(subject)).unwrap_or_default())
-            .collect())
+
+        let offer =
+            |subject| Ok(offers.get(&printed_name(tools, subject)?).cloned().unwrap_or_default());
+        subjects.iter().map(offer).collect()
     }
 
     fn candidate_in_release(
@@ -134,7 +134,8 @@ impl Driver for Apt {
         let arguments = ["-t", release, "policy", "--", &name];
         // apt-cache fails for a release that is not in the index yet.
         let finished = tools.run(&ToolInvocation::new(ToolMode::Read, APT_CACHE, &arguments))?;
-        Ok(parse::policy(&finished.text()).remove(&name).and_then(|offer| offer.candidate))
+        let offer = parse::policy(&finished.text()).remove(&printed_name(tools, subject)?);
+        Ok(offer.and_then(|offer| offer.candidate))
     }
 
     /// apt itself keeps back what needs a removal or a package that must stay, and follows Ubuntu's phased updates.
@@ -432,6 +433,14 @@ fn package_argument(subject: &PackageName) -> String {
         Some(architecture) if architecture != "all" => format!("{}:{architecture}", subject.name),
         _ => subject.name.clone(),
     }
+}
+
+/// Returns the name under which apt lists a package. It leaves out the node's own architecture.
+fn printed_name(tools: &dyn Tools, subject: &PackageName) -> Result<String, HostCallError> {
+    let Some(architecture) = &subject.architecture else { return Ok(subject.name.clone()) };
+    let own = tools.run(&ToolInvocation::new(ToolMode::Read, DPKG, &["--print-architecture"]))?;
+    let is_own = own.text().trim() == architecture;
+    Ok(if is_own { subject.name.clone() } else { package_argument(subject) })
 }
 
 fn lock_timeout(tools: &dyn Tools) -> [String; 2] {
