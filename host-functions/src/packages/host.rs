@@ -173,7 +173,8 @@ impl packages::Host for HostContext {
         let transaction = Transaction {
             changes,
             configuration_files: configuration_files.into(),
-            change_held: false,
+            // The call has no such parameter. The built-in type has decided about a hold in its check.
+            change_held: self.permissions().grant.builtin,
             recommends: None,
             release: None,
             start_services,
