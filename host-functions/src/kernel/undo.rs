@@ -75,7 +75,9 @@ impl HostContext {
     }
 
     pub(crate) fn is_tmpfs(&self, path: &str) -> bool {
-        matches!(self.mount_state(path), ObjectState::Mount { kind, .. } if kind == "tmpfs" || kind == "ramfs")
+        let ObjectState::Mount { kind, subtree, .. } = self.mount_state(path) else { return false };
+        // The files of a bind mount stay at its source.
+        (kind == "tmpfs" || kind == "ramfs") && subtree.is_empty()
     }
 
     /// Takes a file system from `/etc/fstab`, which is restored before. Only that knows the source

@@ -38,3 +38,8 @@ grep 'noted tmpfs noexec 0 0 # scratch' /etc/fstab
 mkdir /srv/itself; touch /srv/itself/file
 settles mount 'path = "/srv/itself"; device = "/srv/itself"; fstype = "none"; options = ["bind", "noexec"]'
 has noexec /srv/itself
+
+## a bind mount of a directory in memory is removed
+mkdir /run/source; touch /run/source/file
+settles mount 'path = "/srv/view"; device = "/run/source"; fstype = "none"; options = ["bind"]'
+runtime undo; not findmnt /srv/view; test -e /run/source/file
