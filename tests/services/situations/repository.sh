@@ -31,3 +31,10 @@ mkdir -p /srv/parts/dists/one/main/binary-amd64; cd /srv/parts/dists/one; : > ma
 apt-ftparchive -o APT::FTPArchive::Release::Components=main release . > /srv/parts/Release; mv /srv/parts/Release .; cd /root/site
 echo 'deb [trusted=yes] file:/srv/parts one mian' > /etc/apt/sources.list.d/parts.list
 declare package 'name = "in-parts"'; exits 1 apply; rm /etc/apt/sources.list.d/parts.list; says "component 'mian'"
+
+## a removal keeps a list of the same name that somebody has written
+echo 'deb http://127.0.0.4:1 stable main' > /etc/apt/sources.list.d/vendor.list
+other='path = "/srv/other"; content = ""'
+declare file "$other" repository 'name = "vendor"; url = "http://127.0.0.4:1"; suites = ["next"]; components = ["main"]'; exits 2 apply
+declare file "$other"; exits 2 apply --allow-removals
+test ! -e /etc/apt/sources.list.d/vendor.sources; rm /etc/apt/sources.list.d/vendor.list

@@ -126,15 +126,14 @@ pub fn conflict(path: &str, text: &str, has_priority: bool) -> NodeResult<Option
 }
 
 /// Returns the reason why removing the file at `path` and its key would not remove the repository,
-/// or break another.
-pub fn removal_obstacle(path: &str, key: &str) -> NodeResult<Option<String>> {
+/// or break another. If it is only `undeclared`, a file of the same name that somebody else has written can stay.
+pub fn removal_obstacle(path: &str, key: &str, undeclared: bool) -> NodeResult<Option<String>> {
     let list = format!("`{}list`", path.trim_end_matches("sources"));
     Ok(other_sources(path)?.iter().find_map(|(place, other)| {
         if other.key.as_deref() == Some(key) {
             Some(format!("{place}, needs the key `{key}` too"))
         } else {
-            place
-                .starts_with(&list)
+            (!undeclared && place.starts_with(&list))
                 .then(|| format!("{place}, still has the repository; remove that file"))
         }
     }))

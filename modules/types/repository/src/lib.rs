@@ -611,7 +611,7 @@ impl StateType for Repository {
                 apt::conflict(path, &String::from_utf8_lossy(text), desired.priority.is_some())?
             }
             Some(OwnedFile { path, .. }) if manager == Manager::Apt => {
-                apt::removal_obstacle(path, &files[0].path)?
+                apt::removal_obstacle(path, &files[0].path, context.is_removal)?
             }
             _ => None,
         };
