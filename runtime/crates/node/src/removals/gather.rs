@@ -361,10 +361,18 @@ impl<'r> Survey<'r> {
         object: Undeclared<'_>,
         properties: &Properties,
     ) -> Option<String> {
-        let path = &own_claim(object.id, object.claims)?.key;
+        let claim = own_claim(object.id, object.claims)?;
+        let path = &claim.key;
         let (size, _) = self.node.file_size_and_ctime(&path.0)?;
+
+        let is_in_tree = self.builtin.all.iter().any(|other| {
+            let directory = other.key.0.strip_suffix(b"**");
+            other.qualifier == REST_QUALIFIER
+                && directory.is_some_and(|start| path.0.starts_with(start))
+        });
+        let remark = if is_in_tree { "; a `purge` of its directory still deletes it" } else { "" };
         (size > 0 && properties.has_no_content())
-            .then(|| format!("`{path}` has content that it did not declare"))
+            .then(|| format!("`{path}` has content that it did not declare{remark}"))
     }
 
     /// No record has the secret in a file, so only the time of the file shows a change.
