@@ -31,7 +31,9 @@ impl MarkerText {
         let refusal = || {
             Diagnostic::at(
                 attribute,
-                format!("`{attribute}` needs 1 to 200 characters without line breaks"),
+                format!(
+                    "`{attribute}` needs 1 to 200 characters, without tabs, line breaks, or spaces at its ends"
+                ),
             )
         };
         if is_valid { Ok(()) } else { Err(refusal()) }
