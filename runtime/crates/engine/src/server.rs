@@ -6,7 +6,9 @@
 use host_access::objects::http::{lacks_server, parse_server};
 use host_access::{Domain, HEADER_OF_SERVER, SECRET, SecretForm, is_configuration_slot};
 use runtime_model::catalog::Effect;
-use runtime_model::description::{BlockKind, CONFIGURATION_BLOCK, Capability, Description};
+use runtime_model::description::{
+    Attribute, BlockKind, CONFIGURATION_BLOCK, Capability, Description,
+};
 use serde_json::Value as Json;
 
 use crate::{AssetRequest, Parameters, RequestedContent};
@@ -29,6 +31,16 @@ pub(crate) fn check_description(description: &Description) -> Result<(), String>
     if !attribute.is_some_and(|attribute| attribute.identity && attribute.required) {
         return Err("the server must be a required identity attribute of `configuration`".into());
     }
+
+    // Otherwise the module would read a token that the manifest has not marked.
+    let is_open_credential = |attribute: &&Attribute| {
+        let mut names = attribute.aliases.iter().chain([&attribute.name]);
+        !attribute.sensitive && names.any(|name| name == "token" || name == "password")
+    };
+    if let Some(open) = block.and_then(|block| block.attributes.iter().find(is_open_credential)) {
+        return Err(format!("`{}` of `configuration` must be sensitive", open.name));
+    }
+
     let names_server =
         |request: &Capability| request.interface == "http" && !lacks_server(&request.scope);
     if description.capabilities.iter().any(names_server) {
