@@ -288,6 +288,12 @@ impl Policy {
             Ok((grant, by)) => {
                 match refuse_outside_grant(module.name, module.digest, module.required, &grant) {
                     Some(refusal) => Decision::Refused(refusal),
+                    // No run selects it, but a recovery or an undo may still have a record of it.
+                    None if self.is_forbidden_provider(module.name) => {
+                        let Grant { builtin, signer, limits, .. } = grant;
+                        let grant = Box::new(Grant { builtin, signer, limits, ..Grant::none() });
+                        Decision::Granted { grant, by }
+                    }
                     None => Decision::Granted { grant: Box::new(grant), by },
                 }
             }

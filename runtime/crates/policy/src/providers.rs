@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use runtime_model::ids::{ProviderName, TypeName};
+use runtime_model::provider::module_name;
 
 use super::{Line, Policy, UnusedRule};
 
@@ -18,6 +19,14 @@ impl Policy {
             .get(type_name)
             .map(|rule| rule.forbid.keys().cloned().collect())
             .unwrap_or_default()
+    }
+
+    /// Returns true if `module` is the name of a provider that the policy forbids.
+    pub(super) fn is_forbidden_provider(&self, module: &TypeName) -> bool {
+        self.providers.iter().any(|(type_name, rule)| {
+            let mut names = rule.forbid.keys().flat_map(|name| module_name(type_name, name));
+            names.any(|name| name == *module)
+        })
     }
 
     /// Returns the `provider` rules whose type is not in `types`.
@@ -40,6 +49,30 @@ mod tests {
 
     fn name(text: &str) -> TypeName {
         text.parse().unwrap()
+    }
+
+    #[test]
+    fn forbidden_provider_has_no_rights() {
+        let digest = format!("sha256:{}", "1".repeat(64));
+        let rule = format!(
+            "module \"gadget_shelf\" {{\n  digest = \"{digest}\"\n  files {{ read = [\"/srv/a\"] }}\n}}\n"
+        );
+        let module = crate::ModuleIdentity {
+            name: &name("gadget_shelf"),
+            digest: digest.parse().unwrap(),
+            builtin: None,
+            signer: None,
+            required: &BTreeSet::new(),
+        };
+
+        for (forbidden, paths) in [("other", 1), ("shelf", 0)] {
+            let text = format!("{rule}provider \"gadget\" {{ forbid = [\"{forbidden}\"] }}\n");
+            let policy = parse(&text, Default::default()).unwrap();
+            let crate::Decision::Granted { grant, .. } = policy.decide(&module) else {
+                panic!("the rule must admit the module")
+            };
+            assert_eq!(grant.files.read.len(), paths, "{forbidden}");
+        }
     }
 
     #[test]
