@@ -118,7 +118,7 @@ pub(crate) fn node_state(
         has_drift: log.has_drift,
         key_list: member.key_list().map_or(0, |list| list.number),
         pause: state.pause.clone(),
-        facts: facts.as_ref().and_then(|facts| serde_json::value::to_raw_value(&facts.all()).ok()),
+        facts: facts.as_ref().and_then(|facts| serde_json::to_string(&facts.all()).ok()),
         secrets: member.secret_numbers(),
         is_report_only: settings.report_only,
     }

@@ -737,6 +737,13 @@ mod tests {
 
     use super::*;
 
+    /// With the feature `raw_value`, serde_json parses the text under this key, past each limit of a worker.
+    #[test]
+    fn no_key_turns_a_text_into_values() {
+        let parsed = parse_json(r#"{"$serde_json::private::RawValue":"[1]"}"#).unwrap();
+        assert_eq!(parsed["$serde_json::private::RawValue"], "[1]");
+    }
+
     #[test]
     fn guest_json_becomes_canonical() {
         let loose = parse_canonical_json(r#"{ "b": [true], "a": 1.0 }"#.to_owned()).unwrap();

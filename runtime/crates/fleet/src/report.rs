@@ -66,7 +66,8 @@ pub struct NodeState {
     pub key_list: u64,
     pub pause: Option<Pause>,
     /// Its facts as JSON. The text needs less memory than the values.
-    pub facts: Option<Box<serde_json::value::RawValue>>,
+    #[serde(default, with = "json_text")]
+    pub facts: Option<String>,
     /// Number of the last accepted change of each secret. The key is the first four bytes of the name's SHA-256.
     pub secrets: BTreeMap<u32, i64>,
     /// True if it only plans.
@@ -137,8 +138,7 @@ impl NodeState {
         self.changed_by = signers.into_iter().take(MAX_SIGNERS).collect();
         self.secrets = std::mem::take(&mut self.secrets).into_iter().take(MAX_SECRETS).collect();
         (self.version, self.system) = (printable(&self.version), printable(&self.system));
-        self.facts
-            .take_if(|facts| facts.get().len() > MAX_FACTS_BYTES || facts.get().contains('\n'));
+        self.facts.take_if(|facts| facts.len() > MAX_FACTS_BYTES);
         self.pause.iter_mut().for_each(|pause| pause.reason = printable(&pause.reason));
         for list in [
             &mut self.failures,
@@ -185,6 +185,21 @@ impl NodeReport {
     }
 }
 
+/// Keeps a JSON value as its text. The feature `raw_value` of serde_json would do that too, but it gives one key a
+/// meaning in all JSON of this program, also in that of a module.
+mod json_text {
+    use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer};
+    use serde_json::Value;
+
+    pub fn serialize<S: Serializer>(text: &Option<String>, to: S) -> Result<S::Ok, S::Error> {
+        text.as_deref().and_then(|text| serde_json::from_str::<Value>(text).ok()).serialize(to)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+        Ok(Option::<Value>::deserialize(from)?.map(|value| value.to_string()))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -202,7 +217,7 @@ mod tests {
             failures,
             warnings,
             notes,
-            facts: serde_json::value::to_raw_value(&"a".repeat(MAX_FACTS_BYTES - 2)).ok(),
+            facts: serde_json::to_string(&"a".repeat(MAX_FACTS_BYTES - 2)).ok(),
             summaries,
             changes,
             secrets,

@@ -145,7 +145,7 @@ impl ReleaseCompiler<'_> {
             let reported =
                 view.node(&host.name).and_then(|node| node.report.as_ref()?.state.facts.as_ref());
             if let Some(reported) = reported
-                .and_then(|reported| serde_json::from_str(reported.get()).ok())
+                .and_then(|reported| serde_json::from_str(reported).ok())
                 .filter(Json::is_object)
             {
                 facts.note(host, Ok(reported));
