@@ -312,13 +312,13 @@ impl StateType for SshKey {
             .collect()
     }
 
-    /// Permissions delay no change, or a user could keep a revoked key.
+    /// Permissions delay no revocation, or a user could keep a key. They stop a new key, which would be in the file
+    /// without a record of the failed resource.
     fn obstacle(_desired: &Desired, files: &Vec<KeyFile>) -> Option<String> {
-        if files.iter().all(|file| file.after == file.before) {
-            files[0].ignore_reason.clone()
-        } else {
-            None
-        }
+        let revokes_nothing = |file: &KeyFile| {
+            file.before.lines().all(|line| file.after.lines().any(|kept| kept == line))
+        };
+        if files.iter().all(revokes_nothing) { files[0].ignore_reason.clone() } else { None }
     }
 
     fn action(desired: &Desired, files: &Vec<KeyFile>) -> Action {
@@ -441,7 +441,7 @@ fn why_sshd_ignores_keys(desired: &Desired) -> NodeResult<Option<String>> {
                     desired.user.0
                 )
             } else {
-                String::new()
+                "; declare it as a `file` that belongs to the user, and that only the user can write".to_owned()
             };
             return Ok(Some(format!(
                 "sshd ignores the keys, because `{path}` has the mode {:04o} and the owner {}{advice}",
