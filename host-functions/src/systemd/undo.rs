@@ -38,15 +38,13 @@ fn is_runnable_unit(unit: &str) -> bool {
 
 fn state(unit: &Unit) -> ServiceState {
     let is_active = !matches!(unit.active_state.as_str(), "inactive" | "failed" | "deactivating");
-    ServiceState {
-        is_active,
-        boot: unit
-            .file_state
-            .iter()
-            .filter(|state| [ENABLED, MASKED].contains(&state.as_str()))
-            .cloned()
-            .collect(),
-    }
+    let boot = match unit.file_state.as_deref() {
+        // The unit of an init script.
+        Some("generated") if unit.is_fully_enabled == Some(true) => Some(ENABLED),
+        Some(state @ (ENABLED | MASKED)) => Some(state),
+        _ => None,
+    };
+    ServiceState { is_active, boot: boot.into_iter().map(str::to_owned).collect() }
 }
 
 impl HostContext {

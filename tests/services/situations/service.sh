@@ -43,3 +43,9 @@ runtime undo; systemctl restart second-name
 ## a mask that lasts until the next boot
 printf '[Service]\nExecStart=sleep infinity\n' > /usr/lib/systemd/system/paused.service; systemctl mask --runtime paused
 settles service 'name = "paused"; masked = false'; systemctl start paused
+
+## the undo of a disabled init script
+printf '#!/bin/sh\n### BEGIN INIT INFO\n# Provides: legacy\n# Required-Start:\n# Required-Stop:\n# Default-Start: 2 3 4 5\n# Default-Stop: 0 1 6\n### END INIT INFO\n' > /etc/init.d/legacy
+chmod +x /etc/init.d/legacy; update-rc.d legacy defaults; systemctl daemon-reload; systemctl start legacy
+settles service 'name = "legacy"; ensure = "stopped"; enabled = false'
+runtime undo; test "$(systemctl is-enabled legacy)" = enabled; systemctl is-active legacy
