@@ -43,3 +43,8 @@ has noexec /srv/itself
 mkdir /run/source; touch /run/source/file
 settles mount 'path = "/srv/view"; device = "/run/source"; fstype = "none"; options = ["bind"]'
 runtime undo; not findmnt /srv/view; test -e /run/source/file
+
+## a bind mount loses a flag
+mkdir /srv/tools; bind='path = "/srv/runnable"; device = "/srv/tools"; fstype = "none"'
+settles mount "$bind; options = [\"bind\", \"noexec\", \"nosuid\"]"
+settles mount "$bind; options = [\"bind\", \"nosuid\"]"; not has noexec /srv/runnable; has nosuid /srv/runnable

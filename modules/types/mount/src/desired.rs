@@ -357,6 +357,18 @@ impl Desired {
         self.entry.as_ref().is_some_and(|entry| found.unwrap_or("defaults") != entry.options())
     }
 
+    /// Returns true if the table restricts a bind mount, and the declaration no longer does. Only a new mount gets
+    /// the flags of the source.
+    pub fn drops_flag_of_bind(&self, text: &str) -> bool {
+        let Some(entry) = self.entry.as_ref().filter(|entry| entry.is_bind()) else { return false };
+        let line = text.lines().find(|line| self.is_own_entry(line)).unwrap_or_default();
+        let found: Vec<_> = line.split_whitespace().nth(3).unwrap_or_default().split(',').collect();
+
+        FLAGS_WITH_OPPOSITES.iter().any(|(flag, _)| {
+            found.contains(flag) && entry.flags().all(|(declared, ..)| declared != *flag)
+        })
+    }
+
     /// Returns the table with the declared entry, or without it.
     pub fn edit(&self, text: &str) -> String {
         let mut lines = text_files::text_file::Lines::of(text);

@@ -178,6 +178,8 @@ pub struct State {
     /// True if the table declares other options, which the kernel may not show.
     #[serde(skip)]
     has_other_options: bool,
+    #[serde(skip)]
+    drops_flag_of_bind: bool,
     entry: bool,
     /// True if the table has any entry for the mount point.
     #[serde(skip)]
@@ -224,6 +226,7 @@ impl MountStep {
             (Some(_), None) => Some(Self::Mount),
             (Some(_), Some(MountedFileSystem { is_declared: false, .. })) => Some(Self::Replace),
             (Some(entry), Some(_)) if entry.keeps_options => None,
+            (Some(_), Some(_)) if state.drops_flag_of_bind => Some(Self::Replace),
             // The kernel does not show all options, such as those of NFS.
             (Some(entry), Some(_)) if state.has_other_options => {
                 Some(Self::Remount(entry.options()))
@@ -324,6 +327,7 @@ impl StateType for Mount {
 
         let edited = desired.edit(&plain);
         let has_other_options = desired.changes_options(&plain);
+        let drops_flag_of_bind = desired.drops_flag_of_bind(&plain);
         let entry = edited == text;
         let had_entry = Desired { entry: None, ..desired.clone() }.edit(&plain) != plain;
         let has_files = displaces_files
@@ -350,6 +354,7 @@ impl StateType for Mount {
             table,
             edited,
             has_other_options,
+            drops_flag_of_bind,
             entry,
             had_entry,
             mounted,
@@ -376,6 +381,10 @@ impl StateType for Mount {
             None => return Ok(changes),
             Some(MountStep::Mount) => {
                 Change::new("ensure", None, Some("mounted".into()), "nothing is mounted there")?
+            }
+            Some(MountStep::Replace) if state.drops_flag_of_bind => {
+                let reason = "a bind mount loses a flag only if it is mounted again";
+                Change::new("options", None, None, reason)?
             }
             Some(MountStep::Replace) => Change::new(
                 "ensure",
@@ -533,6 +542,7 @@ mod tests {
                 table: None,
                 edited: String::new(),
                 has_other_options: false,
+                drops_flag_of_bind: false,
                 entry: true,
                 had_entry: true,
                 mounted,
