@@ -26,6 +26,7 @@ const NEVER_SUCCEEDS: &[&str] = &[
     "systemd#enable",
     "systemd#mask",
     "systemd#re",
+    "systemd#show-log",
     "systemd#start",
     "systemd#stop",
     "systemd#unmask",
