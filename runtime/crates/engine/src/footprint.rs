@@ -92,6 +92,10 @@ fn normal_effect(mut effect: Effect) -> Result<Effect, String> {
 }
 
 fn normal_claim(type_name: &TypeName, mut claim: Claim) -> Result<Claim, String> {
+    if claim.qualifier.len() > 4_096 {
+        return Err("the part in a claim has more than 4096 bytes".to_owned());
+    }
+
     let domain = Domain::parse(&claim.domain);
     if domain.is_some_and(|domain| !domain.is_claimed()) {
         return Err(format!("the domain `{}` does not support claims", claim.domain));
