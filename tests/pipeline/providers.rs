@@ -308,6 +308,18 @@ fn sensitive_option_is_never_reported() {
 }
 
 #[test]
+fn secret_rule_limits_paths_of_provider() {
+    let mut node = node();
+    node.compile("site", &options("note = secret(\"token\")"));
+    let rule = "secret \"token\" {\n  owners = [\"site\"]\n  modules = [\"gadget\"]\n  as = [\"plain\"]\n  paths = [\"/srv/it\"]\n}\n";
+    node.set_policy(&(policy() + rule));
+
+    let refusal = format!("{:?}", node.try_noop("site").unwrap_err());
+
+    assert!(refusal.contains("/srv/it.note"), "{refusal}");
+}
+
+#[test]
 fn plan_warns_when_applied_option_becomes_sensitive() {
     let (node, _) = applied(&options("note = \"needle-7\""));
     let has_warning = |report: &Report| {

@@ -202,12 +202,11 @@ impl SecretRule {
     }
 }
 
-/// Returns the paths that a resource may write a secret to. No backup of such a file is kept.
+/// Returns the paths that a resource or its providers may write a secret to. No backup of such a file is kept.
 pub fn secret_paths(resource: &Resource) -> impl Iterator<Item = &[u8]> {
     let write = |action: &String| action == Access::Write.as_str();
     let effects = resource
-        .effects
-        .iter()
+        .all_effects()
         .filter(move |effect| effect.domain == PATH && effect.actions.iter().any(write));
     effects.map(|effect| without_backup(&effect.key.0))
 }
