@@ -141,7 +141,8 @@ impl ResourceTurn<'_> {
         let id = if is_found_again { None } else { id.as_deref() };
         let is_deletion = self.report.action == Action::Delete;
         self.record_left_object(attempt, id, (!is_deletion).then(|| UNVERIFIED.to_owned()));
-        let outcome = outcome?;
+        let mut outcome = outcome?;
+        outcome.unchanged &= self.can_be_unchanged(attempt);
 
         let verified = attempt.verify(context).await;
         let observed = match self.answer_of(ReportedPhase::Verify, verified, attempt)? {
@@ -156,6 +157,13 @@ impl ResourceTurn<'_> {
             self.record_left_object(attempt, id, Some(digest));
         }
         Ok(Converged { outcome, observed })
+    }
+
+    /// Returns false if the host has seen a foreign module change an object. Only for a command does the module know better.
+    pub(super) fn can_be_unchanged(&self, attempt: &mut Attempt) -> bool {
+        self.resolved.admitted().grant.builtin
+            || self.is_command()
+            || !attempt.host().may_have_changed()
     }
 
     /// Returns the answer of a call that may change the node. No answer counts after the host has denied a change.

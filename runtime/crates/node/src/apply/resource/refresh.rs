@@ -184,6 +184,7 @@ impl ResourceTurn<'_> {
         if !executed && !attempt.host().may_have_changed() {
             return Ok(None);
         }
+        let unchanged = unchanged && self.can_be_unchanged(attempt);
 
         let checked = attempt.check(&self.resolved.desired, context).await;
         let reading = match self.answer_of(ReportedPhase::Verify, checked, attempt)? {
