@@ -61,7 +61,12 @@ impl ResourceTurn<'_> {
         let handled = if is_handled { owed.as_slice() } else { &[] };
         let conclusion = match result {
             Ok(converged) => self.settle_success(token, converged, handled)?.into(),
-            Err(verdict) => self.settle_failed_change(token, verdict).await?,
+            Err(verdict) => {
+                // A second turn would hide a denial that the module has not admitted.
+                let was_denied = attempt.host().denied_change().is_some();
+                let conclusion = self.settle_failed_change(token, verdict).await?;
+                Conclusion { has_obstacle: conclusion.has_obstacle && !was_denied, ..conclusion }
+            }
         };
         if let Some(reason) = attempt.host().still_at_work() {
             return Ok(Conclusion { ending: Ending::Unresolved(reason.to_owned()), ..conclusion });
