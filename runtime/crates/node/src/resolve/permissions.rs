@@ -160,7 +160,8 @@ pub(super) fn limits_of_provider(
     limits: AttemptLimits,
 ) -> AttemptLimits {
     let granted = admitted.grant.limits;
-    let deadline = granted.deadline.map_or(limits.deadline, |granted| limits.deadline.min(granted));
+    let default = if admitted.grant.builtin { limits.deadline } else { MAX_FOREIGN_DEADLINE };
+    let deadline = limits.deadline.min(granted.deadline.unwrap_or(default));
     AttemptLimits { memory_bytes: memory_limit_bytes(granted.memory), deadline }
 }
 
