@@ -101,7 +101,7 @@ fn dead_source_stops_no_other_package() {
 
     shell("dpkg -i /srv/repository/apt/demo_1.0.deb; echo 'Acquire::Retries 0;' > /etc/apt/apt.conf.d/quick
         echo 'deb http://127.0.0.1:1/ ./' > /etc/apt/sources.list.d/dead.list");
-    assert_contains(&node.converges(&site("package", r#"name = "other""#)), "does not answer");
+    assert_contains(&node.converges(&site("package", r#"name = "other""#)), "Connection refused");
     assert_contains(
         &node.manifest("apply", &site("upgrade", "")).exits_with(3),
         "upgrades are missing",
