@@ -343,6 +343,12 @@ impl Revocations {
                     .flat_map(|path| declared_rights(&node.right_source(path), path, entry)),
             );
         }
+        // Without a change, these are gone already. An older record may still name the run that has given them back.
+        if changes.is_empty() {
+            for right in &rights {
+                self.lock().remove(&self.digest(right));
+            }
+        }
 
         for source in &sources {
             let count = self.lock().values().filter(|record| record.source == *source).count();
