@@ -485,12 +485,12 @@ impl HostContext {
         if !self.is_secret(content) {
             return Ok(());
         }
-        // Admission has compared the path as it is written. A module may have put a link on it.
+        // Admission has compared the path as it is written, and without the number of a backup. A module may have put a link on it.
         let real = self
             .real_path_of(path.as_bytes(), resolved)?
             .unwrap_or_else(|| path.as_bytes().to_vec());
         if let Some(limit) = &self.permissions().secret_limit
-            && real != path.as_bytes()
+            && (real != path.as_bytes() || !self.permissions().grant.builtin)
             && !limit.allows_path(&real)
         {
             return Err(self.deny(request, DenialRule::SecretPath { path: real }));
