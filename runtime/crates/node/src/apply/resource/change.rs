@@ -164,11 +164,9 @@ impl ResourceTurn<'_> {
         Ok(Converged { outcome, observed })
     }
 
-    /// Returns false if the host has seen a foreign module change an object. Only for a command does the module know better.
+    /// Returns false if the host has let a foreign module make a change.
     pub(super) fn can_be_unchanged(&self, attempt: &mut Attempt) -> bool {
-        self.resolved.admitted().grant.builtin
-            || self.is_command()
-            || !attempt.host().may_have_changed()
+        self.resolved.admitted().grant.builtin || !attempt.host().may_have_changed()
     }
 
     /// Returns the answer of a call that may change the node. No answer counts after the host has denied a change.
