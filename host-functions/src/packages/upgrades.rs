@@ -69,7 +69,13 @@ impl HostContext {
         }
         self.authorize(&request)?;
         if self.node().packages().has_dead_source.load(Ordering::Relaxed) {
-            self.shortfall = Some("a source of packages does not answer, so its upgrades are missing; correct or remove the source that `apt-get update` lists".to_owned());
+            let reason = "a source of packages does not answer, so its upgrades are missing; correct or remove the source that `apt-get update` lists";
+            // A stuck resource counts as no change, so a foreign module could hide one.
+            if self.permissions().grant.builtin {
+                self.shortfall = Some(reason.to_owned());
+            } else {
+                self.log.add(Level::Warning, reason);
+            }
         }
 
         let (_, planned) = self.plan_upgrade(manager, selection, autoremove)?;
