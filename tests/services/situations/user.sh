@@ -19,4 +19,4 @@ exits 2 apply; says 'chown -R'; runtime undo; test "$(id -u renumbered):$(id -g 
 ## a key that sshd would ignore is not written
 useradd -m -p '*' keyholder; mkdir -m 700 /home/keyholder/.ssh
 declare ssh_key 'user = "keyholder"; keys = ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFNEYEOsG6+Zn4Ehrlic482tiqLeHMA2+Bf+Ek1HcdvQ a"]'
-exits 1 plan; exits 1 apply; says 'sshd ignores'; test ! -e /home/keyholder/.ssh/authorized_keys
+exits 3 plan; exits 1 apply; says 'sshd ignores'; test ! -e /home/keyholder/.ssh/authorized_keys
