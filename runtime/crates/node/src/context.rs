@@ -13,6 +13,7 @@ use runtime_engine::Engine;
 use runtime_model::ids::OwnerName;
 use runtime_model::report::RunMode;
 use runtime_policy::Policy;
+use runtime_state::undo_logs::{read_json, write_json};
 use runtime_state::{StateLocation, secret_files, untrusted_links};
 
 use crate::admission::{self, AdmittedBundle};
@@ -20,7 +21,10 @@ use crate::cache_files::CacheFile;
 use crate::error::NodeError;
 use crate::foreign_modules::ForeignModules;
 use crate::request::NodeRequest;
-use crate::secrets::sensitive_values;
+use crate::secrets::{SECRETS_PATH, sensitive_values};
+
+/// File of the state that lists each other `--secrets-dir` of an apply.
+const SECRET_DIRECTORIES_FILE: &str = "access/secret-directories";
 
 /// Default places of policy, settings of the agent, secrets, facts, state and compiled code, below a root.
 const DEFAULT_RUNTIME_PATHS: [&str; 6] = [
@@ -71,6 +75,13 @@ impl RunContext {
     }
 
     pub(crate) fn with_policy(request: &NodeRequest, policy: Policy) -> Result<Self, NodeError> {
+        // A later run on the root itself uses these, whatever the options of this run name.
+        let usual: Vec<PathBuf> =
+            DEFAULT_RUNTIME_PATHS.iter().map(|place| request.root.join(place)).collect();
+        // An undo runs modules too, and has no `--secrets-dir`.
+        let has_catalog = request.bundle.is_some() || request.manifest.is_some();
+        let earlier = if has_catalog { Vec::new() } else { secret_directories(request) };
+
         // No resource can access these paths. The bundle is among them because it can contain
         // secrets.
         let bundle = request.bundle.as_ref().and_then(BundleFile::path);
@@ -86,12 +97,8 @@ impl RunContext {
             .into_iter()
             .chain(inputs.iter().map(|path| Some(path.as_path()).filter(|path| is_file(path))))
             .chain([Some(request.state_dir.as_path()), Some(request.secrets_dir.as_path())]);
-
-        // A later run on the root itself uses these, whatever the options of this run name.
-        let usual: Vec<PathBuf> =
-            DEFAULT_RUNTIME_PATHS.iter().map(|place| request.root.join(place)).collect();
-        let protected: Vec<&Path> =
-            own.flatten().chain(usual.iter().map(PathBuf::as_path)).collect();
+        let others = usual.iter().chain(&earlier).map(PathBuf::as_path);
+        let protected: Vec<&Path> = own.flatten().chain(others).collect();
 
         let runner = Runner::this_program()
             .with_interrupt(Arc::clone(&request.interrupt))
@@ -133,6 +140,26 @@ impl RunContext {
         admitted.notes.extend(admission::denied_links::check(&admitted, &self.node)?);
         Ok(admitted)
     }
+}
+
+/// Returns each `--secrets-dir` of an earlier apply that may still exist.
+fn secret_directories(request: &NodeRequest) -> Vec<PathBuf> {
+    let mut directories: Vec<PathBuf> =
+        read_json(&request.state_dir.join(SECRET_DIRECTORIES_FILE)).unwrap_or_default();
+    directories.retain(|path| !matches!(rustix::fs::stat(path), Err(rustix::io::Errno::NOENT)));
+    directories
+}
+
+/// Stores where the secrets of this apply are, so that later commands hide them too. The caller must hold the lock of the state.
+pub(crate) fn remember_secret_directory(request: &NodeRequest) -> Result<(), NodeError> {
+    let directory = real_path(&request.secrets_dir);
+    let mut known = secret_directories(request);
+    let is_new = directory != Path::new(SECRETS_PATH) && !known.contains(&directory);
+    if is_new && directory.to_str().is_some() && rustix::fs::stat(&directory).is_ok() {
+        known.push(directory);
+        write_json(&request.state_dir.join(SECRET_DIRECTORIES_FILE), &known)?;
+    }
+    Ok(())
 }
 
 /// Returns false for a pipe such as `/dev/stdin`, which needs no protection.

@@ -34,6 +34,27 @@ fn undo_step_of_module_sees_no_secrets_of_its_run() {
 }
 
 #[test]
+fn undo_hides_secrets_of_its_run_from_check() {
+    let observe = |name| Action::Call {
+        phase: "check",
+        function: "files#[method]object.observe".to_owned(),
+        arguments: vec![format!("bytes:/data/0/shared/{name}").into(), 0.into()],
+        times: 1,
+    };
+    let checks = [observe("plain"), observe("secrets/db")];
+    let case = case(Mounts::None, checks.into_iter().chain(change_with_undo(&post("b", ""), 1)));
+    let world = World::of(&case);
+    world.machine.shell("mkdir -p /data/0/shared; cd /data/0/shared; touch plain; umask 77; cp -a /etc/runtime/secrets .; printf hunter2 > secrets/db");
+    let _ = world.apply(&case.manifest(0), "--secrets-dir /data/0/shared/secrets").success();
+
+    let undo =
+        world.machine.run(&["sh", "-c", "RUNTIME_LOG=text runtime undo --owner site --dry-run"]);
+
+    assert_contains(&undo, "object.observe succeeded");
+    assert_contains(&undo, "no policy can allow this call for `/data/0/shared/secrets`");
+}
+
+#[test]
 fn status_masks_earlier_values_and_reports_denied_check() {
     let world = World::without_module();
     let policy = world.machine.read(POLICY);

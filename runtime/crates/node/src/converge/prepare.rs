@@ -303,6 +303,7 @@ impl Convergence<'_> {
         })?;
 
         context.persist_marks(&request.state_dir)?;
+        crate::context::remember_secret_directory(request)?;
         sensitive_values::store(request, &context.node)?;
 
         store.move_records(run, self.owner(), &joined.renamed)?;
