@@ -20,3 +20,9 @@ exits 2 apply; says 'chown -R'; runtime undo; test "$(id -u renumbered):$(id -g 
 useradd -m -p '*' keyholder; mkdir -m 700 /home/keyholder/.ssh
 declare ssh_key 'user = "keyholder"; keys = ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFNEYEOsG6+Zn4Ehrlic482tiqLeHMA2+Bf+Ek1HcdvQ a"]'
 exits 3 plan; exits 1 apply; says 'sshd ignores'; test ! -e /home/keyholder/.ssh/authorized_keys
+
+## such a resource still revokes a key
+useradd -m -p '*' rotated; mkdir -m 700 /home/rotated/.ssh
+echo 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEtc+t/vFp5+bpNqxZcE+4+mE169fx9QDLBcOSBtx/XX old' > /home/rotated/.ssh/authorized_keys
+declare ssh_key 'user = "rotated"; exclusive = true; keys = ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFNEYEOsG6+Zn4Ehrlic482tiqLeHMA2+Bf+Ek1HcdvQ a"]'
+exits 1 apply; test ! -s /home/rotated/.ssh/authorized_keys

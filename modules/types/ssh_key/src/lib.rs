@@ -342,12 +342,16 @@ impl StateType for SshKey {
             } else {
                 prepare_new_file(&desired.with_actual_home()?, &mut progress)?
             };
-            key_file(&file.path).write(
-                &file.before,
-                file.after.clone(),
-                attributes,
-                &mut progress,
-            )?;
+
+            // The resource is about to fail, and no run would revoke a key that it has added. So it only revokes.
+            let is_old = |line: &&str| {
+                file.before.lines().any(|old| old == line.trim_end_matches(['\r', '\n']))
+            };
+            let content = match files[0].ignore_reason {
+                Some(_) => file.after.split_inclusive('\n').filter(is_old).collect(),
+                None => file.after.clone(),
+            };
+            key_file(&file.path).write(&file.before, content, attributes, &mut progress)?;
         }
         Ok(Outcome::changed())
     }
