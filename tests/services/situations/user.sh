@@ -26,3 +26,8 @@ useradd -m -p '*' rotated; mkdir -m 700 /home/rotated/.ssh
 echo 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEtc+t/vFp5+bpNqxZcE+4+mE169fx9QDLBcOSBtx/XX old' > /home/rotated/.ssh/authorized_keys
 declare ssh_key 'user = "rotated"; exclusive = true; keys = ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFNEYEOsG6+Zn4Ehrlic482tiqLeHMA2+Bf+Ek1HcdvQ a"]'
 exits 1 apply; test ! -s /home/rotated/.ssh/authorized_keys
+
+## sshd without strict modes accepts an open home
+useradd -m -p '*' lax; chmod o+w /home/lax; mkdir -p /etc/ssh; cp -a /etc/ssh /root/ssh-before; echo 'StrictModes no' > /etc/ssh/sshd_config
+declare ssh_key 'user = "lax"; keys = ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFNEYEOsG6+Zn4Ehrlic482tiqLeHMA2+Bf+Ek1HcdvQ a"]'
+exits 2 apply; rm -r /etc/ssh; mv /root/ssh-before /etc/ssh; grep AAAA /home/lax/.ssh/authorized_keys

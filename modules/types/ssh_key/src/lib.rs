@@ -437,7 +437,7 @@ fn why_sshd_ignores_keys(desired: &Desired) -> NodeResult<Option<String>> {
             found.mode & 0o002 != 0 || (found.mode & 0o020 != 0 && found.group != user.group);
         let is_closed =
             ![0, found.owner].contains(&user.id) && found.mode & (access << 3 | access) == 0;
-        if is_open || is_closed {
+        if is_closed || (is_open && has_strict_modes(desired)?) {
             // The deletion of an account gives its home to root. Nobody knows if the new account is for the same person.
             let advice = if is_closed && found.owner == 0 && Some(path) == home {
                 format!(
@@ -454,6 +454,16 @@ fn why_sshd_ignores_keys(desired: &Desired) -> NodeResult<Option<String>> {
         }
     }
     locked_account(desired)
+}
+
+/// Returns false if sshd also accepts keys from a place to which others can write.
+fn has_strict_modes(desired: &Desired) -> NodeResult<bool> {
+    let Some(sshd) = Reader::of(SSHD_CONFIG) else { return Ok(true) };
+    if !desired.in_home {
+        return Ok(true);
+    }
+    let value = sshd.value_for_user("StrictModes", &desired.user.0, text_file::read_text)?;
+    Ok(!value.is_some_and(|value| value.eq_ignore_ascii_case("no")))
 }
 
 /// Returns a reason if the account is locked, and sshd does not use PAM. It then refuses every
