@@ -10,6 +10,7 @@ use host_access::objects::pattern::words;
 use host_access::{Grant, ObjectGrant, SecretLimit, join};
 
 use super::access::{self, Revocation};
+use super::declared_state::DeclaredState;
 use super::log::{ChangedObject, Log, UndoAction};
 use super::other_accounts::LostLogin;
 use super::policy::{self, UndoPolicy};
@@ -305,7 +306,7 @@ impl Undo {
     }
 
     /// Returns the states in which the run has left the objects that only their module can read, oldest first.
-    pub fn declared_states(&self, resource: &str) -> &[super::DeclaredState] {
+    pub fn declared_states(&self, resource: &str) -> &[DeclaredState] {
         self.log.declared.get(resource).map_or(&[], Vec::as_slice)
     }
 
@@ -342,14 +343,19 @@ impl Undo {
         }
     }
 
-    /// Keeps each object that only its module can read, if `other_owner` finds its domain and key in another manifest.
-    pub fn keep_objects_of_others(&mut self, other_owner: impl Fn(&str, &str) -> Option<String>) {
+    /// Keeps each object that only its module can read, if there is a `reason` for its state, domain and key.
+    pub fn keep_objects_of_others(
+        &mut self,
+        reason: impl Fn(&DeclaredState, &str, &str) -> Option<String>,
+    ) {
         for step in self.steps.iter_mut().filter(|step| step.is_inverse && step.is_change()) {
-            let states = self.log.declared.get(&step.resource).into_iter().flatten();
-            let mut claims = states.flat_map(|state| &state.claims);
-            if let Some(owner) = claims.find_map(|(domain, key)| other_owner(domain, key)) {
+            let mut states = self.log.declared.get(&step.resource).into_iter().flatten();
+            let of_state = |state: &DeclaredState| {
+                state.claims.iter().find_map(|(domain, key)| reason(state, domain, key))
+            };
+            if let Some(reason) = states.find_map(of_state) {
                 step.subject = step.resource.clone();
-                step.effect = StepEffect::Keep(format!("`{owner}` declares it too"));
+                step.effect = StepEffect::Keep(reason);
             }
         }
     }

@@ -23,6 +23,7 @@ mod known_health;
 mod last_run;
 mod linked_claims;
 mod migration;
+mod namesakes;
 mod queries;
 mod recovery;
 mod removals;

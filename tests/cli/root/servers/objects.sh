@@ -201,6 +201,18 @@ scenario() {
     exits 3 apply; holds a 'one -'
     sed -i '0,/adopt = true/s//control { if = false }/' site.hcl; apply || true; holds a 'one -'
 
+    : No removal or undo deletes an object that another manifest declares under another name of its server.
+    begin; site 'a a one 3001'; exits 0 apply
+    rmdir 3002; ln -s 3001 3002
+    site 'a a one 3002'; sed -i 's/"site"/"other"/' site.hcl; exits 0 apply
+    exits 3 undo --owner site; says '`other` may declare'; holds a 'one -'
+    site 'b b one 3001'; exits 3 apply; says 'under another name'; holds a 'one -'
+
+    : An object of another server with another id stops neither.
+    begin; echo 9000 one - > 3002/a; site 'a a one 3002'; sed -i 's/"site"/"other"/' site.hcl; exits 0 apply
+    site 'a a one 3001'; exits 0 apply; exits 0 undo --owner site; [ ! -e 3001/a ]
+    exits 0 apply; site 'b b one 3001'; exits 0 apply; [ ! -e 3001/a ]
+
     : An object that was there before stays the recorded one, although a twin has taken its place.
     begin; echo 90 one - > 3001/a
     site 'a a one 3001'; exits 0 apply

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use host_access::objects::http::parse_server;
 use host_access::{Domain, PATH};
 use host_functions::Node;
 use host_functions::retire::Retirement;
@@ -26,6 +25,7 @@ use super::history::RunTimes;
 use super::history::{ClaimsOf, LastApply, own_claim};
 use super::old_objects::{content_claims, heirs, may_be_respelled, with_granted_paths};
 use crate::admission::{AdmittedBundle, AdmittedModule};
+use crate::namesakes::{ApiObject, ObjectsOfOthers};
 
 /// An object whose resource is no longer declared.
 #[derive(Clone, Copy)]
@@ -75,6 +75,7 @@ pub(super) struct Survey<'r> {
     times: RunTimes<'r>,
     recorded: &'r BTreeMap<ResourceId, ResourceRecord>,
     of_other_manifests: &'r [ClaimHolding],
+    objects_of_others: ObjectsOfOthers,
     last_apply: &'r LastApply,
     /// The claims of all resources of built-in types.
     builtin: DeclaredClaims,
@@ -91,6 +92,7 @@ impl<'r> Survey<'r> {
         times: RunTimes<'r>,
         recorded: &'r BTreeMap<ResourceId, ResourceRecord>,
         (own, of_other_manifests): (&ClaimsOf, &'r [ClaimHolding]),
+        objects_of_others: ObjectsOfOthers,
         last_apply: &'r LastApply,
     ) -> Self {
         let mut builtin = DeclaredClaims::default();
@@ -114,6 +116,7 @@ impl<'r> Survey<'r> {
             times,
             recorded,
             of_other_manifests,
+            objects_of_others,
             last_apply,
             builtin,
             foreign,
@@ -319,12 +322,18 @@ impl<'r> Survey<'r> {
         })
     }
 
-    /// Returns a resource whose identity differs from the object's only in the server or the type, unless both have different ids.
-    fn namesake(&self, object: Undeclared<'_>, stable_id: Option<&str>) -> Option<&ResourceId> {
-        let (old_server, old_names) = server_and_names(object.claims)?;
+    /// Returns a manifest or resource that declares the object's names at another server or with another type, unless both
+    /// have different ids.
+    fn namesake(&self, object: Undeclared<'_>, stable_id: Option<&str>) -> Option<String> {
+        let old = api_object(object.claims)?;
         let id_in =
             |outputs: &Option<serde_json::Value>| outputs.as_ref()?.get(stable_id?).cloned();
         let old_id = id_in(&object.recorded.outputs);
+
+        let id_text = old_id.as_ref().and_then(Json::as_str);
+        if let Some(owner) = self.objects_of_others.namesake(&old, id_text) {
+            return Some(owner.to_string());
+        }
 
         let namesake = self.admitted.catalog.resources.iter().find(|other| {
             // The record of an edited resource may describe another object.
@@ -337,16 +346,16 @@ impl<'r> Survey<'r> {
                 // The catalog does not say which object a skipped resource names.
                 Some(last) if other.state == CatalogState::Skipped => {
                     let inputs = last.inputs.text();
-                    old_names.iter().all(|name| inputs.contains(&name.to_string()))
+                    old.names.iter().all(|name| inputs.contains(&name.to_string()))
                         && (is_same_type || inputs.contains("\"http"))
                 }
-                _ => server_and_names(&other.claims).is_some_and(|(server, names)| {
-                    names == old_names && (server != old_server || !is_same_type)
+                _ => api_object(&other.claims).is_some_and(|new| {
+                    new.names == old.names && (new.server != old.server || !is_same_type)
                 }),
             };
             has_same_names && (old_id.is_none() || new_id.is_none() || old_id == new_id)
         })?;
-        Some(&namesake.id)
+        Some(namesake.id.to_string())
     }
 
     /// The catalog does not say which object a skipped resource names.
@@ -482,12 +491,9 @@ fn is_respelled(resource: &Resource, held: &[Claim]) -> bool {
     })
 }
 
-/// Returns the server and the other parts of the identity of an object of an API.
-fn server_and_names(claims: &[Claim]) -> Option<(String, Vec<serde_json::Value>)> {
+fn api_object(claims: &[Claim]) -> Option<ApiObject> {
     let claim = claims.iter().find(|claim| claim.is_in_own_domain())?;
-    let mut names: Vec<serde_json::Value> = serde_json::from_slice(&claim.key.0).ok()?;
-    let position = names.iter().position(|name| name.as_str().and_then(parse_server).is_some())?;
-    Some((names.remove(position).as_str()?.to_owned(), names))
+    ApiObject::claimed(&claim.domain, &claim.key.0)
 }
 
 /// Returns true if no claim is on the whole content of the file.

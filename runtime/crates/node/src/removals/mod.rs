@@ -55,6 +55,7 @@ use crate::apply::UnresolvedIntent;
 use crate::context::RunContext;
 use crate::ending::Ending;
 use crate::error::NodeError;
+use crate::namesakes::ObjectsOfOthers;
 use crate::resolve::{TypeModules, denial, drop_exclusions, last_refresh, removal};
 
 /// Objects that stay although their manifest wants them deleted.
@@ -257,6 +258,7 @@ impl Planner<'_> {
             RunTimes::read(view, owner)?,
             &inventory.recorded,
             claims,
+            ObjectsOfOthers::read(view, &inventory.of_other_manifests)?,
             &last_apply,
         );
 

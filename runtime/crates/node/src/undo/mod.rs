@@ -42,6 +42,7 @@ use crate::admission::AdmittedBundle;
 use crate::apply::SettledIntents;
 use crate::context::RunContext;
 use crate::error::NodeError;
+use crate::namesakes::{ApiObject, ObjectsOfOthers};
 use crate::request::NodeRequest;
 use crate::review::user_of_run;
 use crate::rollbacks;
@@ -832,6 +833,7 @@ impl<'l> Selection<'l> {
                 && holding.owner != self.target.header.owner
                 && holding.held.claim.qualifier.is_empty()
         });
+        let objects_of_others = ObjectsOfOthers::read(view, others.clone())?;
         let others: BTreeMap<_, _> = others
             .map(|holding| {
                 (
@@ -841,8 +843,16 @@ impl<'l> Selection<'l> {
             })
             .collect();
 
-        undo.keep_objects_of_others(|domain, key| {
-            others.get(&(domain, key.to_owned())).map(ToString::to_string)
+        undo.keep_objects_of_others(|state, domain, key| {
+            if let Some(owner) = others.get(&(domain, key.to_owned())) {
+                return Some(format!("`{owner}` declares it too"));
+            }
+            if state.change != ChangeKind::Creation {
+                return None;
+            }
+            let object = ApiObject::claimed(domain, key.as_bytes())?;
+            let owner = objects_of_others.namesake(&object, state.stable_id.as_deref())?;
+            Some(format!("`{owner}` may declare the same object under another name"))
         });
         for step in undo.steps.iter_mut().filter(|step| step.is_change()) {
             let is_used_by_others =
