@@ -326,23 +326,15 @@ impl<'r> Survey<'r> {
     /// have different ids.
     fn namesake(&self, object: Undeclared<'_>, stable_id: Option<&str>) -> Option<String> {
         let old = api_object(object.claims)?;
-        let id_in =
-            |outputs: &Option<serde_json::Value>| outputs.as_ref()?.get(stable_id?).cloned();
-        let old_id = id_in(&object.recorded.outputs);
-
-        let id_text = old_id.as_ref().and_then(Json::as_str);
-        if let Some(owner) = self.objects_of_others.namesake(&old, id_text) {
+        let outputs = object.recorded.outputs.as_ref();
+        let old_id = outputs.zip(stable_id).and_then(|(outputs, name)| outputs[name].as_str());
+        if let Some(owner) = self.objects_of_others.namesake(&old, old_id) {
             return Some(owner.to_string());
         }
 
         let namesake = self.admitted.catalog.resources.iter().find(|other| {
-            // The record of an edited resource may describe another object.
-            let last = self.recorded.get(&other.id);
-            let current = last.filter(|last| other.state.desired() == Some(&last.inputs));
-            let new_id = current.and_then(|last| id_in(&last.outputs));
-
             let is_same_type = other.id.type_name == object.id.type_name;
-            let has_same_names = match last {
+            let has_same_names = match self.recorded.get(&other.id) {
                 // The catalog does not say which object a skipped resource names.
                 Some(last) if other.state == CatalogState::Skipped => {
                     let inputs = last.inputs.text();
@@ -353,9 +345,24 @@ impl<'r> Survey<'r> {
                     new.names == old.names && (new.server != old.server || !is_same_type)
                 }),
             };
-            has_same_names && (old_id.is_none() || new_id.is_none() || old_id == new_id)
+            has_same_names && self.has_same_id(object, other) != Some(false)
         })?;
         Some(namesake.id.to_string())
+    }
+
+    /// Compares the stable ids of the object and of `other`. `None` if one is unknown, or if the types differ.
+    fn has_same_id(&self, object: Undeclared<'_>, other: &Resource) -> Option<bool> {
+        if other.id.type_name != object.id.type_name {
+            return None;
+        }
+
+        // The record of an edited resource may describe another object.
+        let last = self.recorded.get(&other.id);
+        let current = last.filter(|last| other.state.desired() == Some(&last.inputs))?;
+
+        let description = self.admitted.modules.get(&other.id.type_name)?.module.description();
+        let name = description.selectors.stable_id.as_ref()?;
+        Some(current.outputs.as_ref()?.get(name)? == object.recorded.outputs.as_ref()?.get(name)?)
     }
 
     /// The catalog does not say which object a skipped resource names.
