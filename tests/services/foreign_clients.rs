@@ -375,7 +375,8 @@ fn removal_keeps_what_a_foreign_module_may_mistake() {
     let _ = apply(&site, &(mark("a", "a") + &others)).exits_with(2);
     assert_eq!(marks(&site), "a c d\n");
 
-    assert_contains(&apply(&site, &(mark("e", "A") + &others)), "`mark.e` may declare it now");
+    let respelled = apply(&site, &(mark("e", "A") + &others));
+    assert_contains(&respelled.exits_with(3), "`mark.e` may declare it now");
     let edited = MARK.replace("lower(self.name)", "lower(\"${self.name}\")");
     let site = ClientFixture::new(site.node, "mark", edited.as_bytes(), r#""plain""#);
     assert_contains(

@@ -213,6 +213,13 @@ scenario() {
     site 'a a one 3001'; exits 0 apply; exits 0 undo --owner site; [ ! -e 3001/a ]
     exits 0 apply; site 'b b one 3001'; exits 0 apply; [ ! -e 3001/a ]
 
+    : A similar name delays a removal only until its id is known, and a new skipped resource does not cancel one.
+    begin; site 'a jo.ann one 3001' 'b joann one 3001'; exits 0 apply
+    site 'b joann one 3001' 'c c one 3001' 'd d one 3001'; exits 0 apply; [ ! -e 3001/jo.ann ]
+    site 'b joann one 3001' 'c c one 3001' 'e d. one 3001'; exits 3 apply; exits 0 apply; [ ! -e 3001/d ]
+    site 'f f one 3001' 'b joann one 3001' 'e d. one 3001'; sed -i '0,/^text.*/s//meta {\ncontrol { if = false }\n}/' site.hcl
+    exits 3 apply; exits 3 apply; says '`object.f` may declare it now'
+
     : An object that was there before stays the recorded one, although a twin has taken its place.
     begin; echo 90 one - > 3001/a
     site 'a a one 3001'; exits 0 apply

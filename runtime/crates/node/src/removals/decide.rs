@@ -18,6 +18,8 @@ pub(crate) struct Departure {
     /// Names what the resource has given access through: an attribute for a server, or a file.
     pub right: Option<String>,
     pub heir: Option<Heir>,
+    /// True if somebody may log in with the object, so that no run may forget it in doubt.
+    pub may_be_login: bool,
     /// True if the type has no way to delete the object.
     pub is_permanent: bool,
     /// Describes the data that a deletion would destroy.
@@ -110,6 +112,15 @@ pub(crate) fn decide(departure: &Departure) -> Fate {
         },
         _ if !should_go => Fate::LeaveInPlace(None),
         (Some(Heir::Inside(path)), _) => leave(format!("`{path}` lies in it")),
+        (Some(Heir::Possible(heir)), None | Some(Account::Open(_)))
+            if departure.may_be_login && departure.data.is_none() && !is_permanent =>
+        {
+            Fate::Stuck {
+                why: format!("`{heir}` may declare it now"),
+                way_out: "if that is another object, delete this one with `ensure = \"absent\"`"
+                    .to_owned(),
+            }
+        }
         (Some(Heir::Possible(heir)), _) => leave(format!("`{heir}` may declare it now")),
         (Some(Heir::Manifest(owner, _)), _) => leave(format!("`{owner}` declares it too")),
         (None, Some(Account::OwnLogin)) => leave("it is root or the login of this run".to_owned()),
@@ -165,6 +176,7 @@ mod tests {
                 "inside" => it.heir = Some(Heir::Inside("/a/b".into())),
                 "possible" => it.heir = Some(Heir::Possible(other.clone())),
                 "shared" => it.heir = Some(Heir::Manifest("base".parse().unwrap(), other.clone())),
+                "login" => it.may_be_login = true,
                 "permanent" => it.is_permanent = true,
                 "data" => it.data = Some("it holds data".into()),
                 "needed" => it.dependent = Some(format!("`{other}`")),
@@ -204,6 +216,8 @@ mod tests {
             ("open", "stuck: the account was there before, and can still log in"),
             ("created needed changed", "stuck: `file.other` still needs it"),
             ("created changed denied", "stuck: somebody has changed it"),
+            ("created possible login", "stuck: `file.other` may declare it now"),
+            ("created possible login data", "leave: `file.other` may declare it now"),
             ("created denied", "stuck: the policy denies it"),
             ("access denied", "stuck: the policy denies it"),
             (

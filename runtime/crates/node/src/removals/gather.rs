@@ -14,6 +14,7 @@ use runtime_model::description::Description;
 use runtime_model::description::Role;
 use runtime_model::ids::ResourceId;
 use runtime_model::properties::Properties;
+use runtime_model::report::Outcome;
 use runtime_model::secret::has_slot;
 use runtime_state::ClaimHolding;
 use runtime_state::journal::ResourceRecord;
@@ -40,6 +41,11 @@ impl Undeclared<'_> {
     /// Returns the name of the account, if the object is one.
     pub(super) fn account(&self) -> Option<String> {
         self.name_in(Domain::User)
+    }
+
+    /// Returns true for an account, and for an object that only its module understands.
+    fn may_be_login(&self) -> bool {
+        self.account().is_some() || self.claims.iter().any(Claim::is_in_own_domain)
     }
 
     fn name_in(&self, domain: Domain) -> Option<String> {
@@ -174,6 +180,7 @@ impl<'r> Survey<'r> {
                 .map(|attribute| format!("its `{attribute}`"))
                 .or_else(|| self.file_with_access(object, &properties)),
             heir: self.heir(object, &properties),
+            may_be_login: object.may_be_login(),
             is_permanent: description.is_some_and(|description| !description.can_delete())
                 || (object.claims.is_empty() && !commands::has_undo(removal)),
             data: match description {
@@ -249,7 +256,11 @@ impl<'r> Survey<'r> {
         let claims = trusted.iter().flat_map(|claims| &claims.all);
         self.declaring_heir(object, &trusted)
             .or_else(|| path_inside(object, properties, claims).map(Heir::Inside))
-            .or_else(|| self.possible_heir(object).map(|heir| Heir::Possible(heir.id.clone())))
+            .or_else(|| {
+                let heir = self.possible_heir(object)?;
+                let is_certain = self.has_same_id(object, heir) == Some(true);
+                Some(if is_certain { Heir::Resource } else { Heir::Possible(heir.id.clone()) })
+            })
             .or_else(|| {
                 let is_shared = |other: &&ClaimHolding| {
                     object.claims.iter().any(|claim| other.held.claim.overlaps(claim))
@@ -315,8 +326,9 @@ impl<'r> Survey<'r> {
                 Some(access) => edits_same_file && super::access::is_repeated(access, resource),
                 None => {
                     edits_same_file
-                        || self.is_new_and_skipped(resource, object.id)
-                        || is_respelled(resource, object.claims)
+                        || self.is_new_and_skipped(resource, object)
+                        || (is_respelled(resource, object.claims)
+                            && self.has_same_id(object, resource) != Some(false))
                 }
             }
         })
@@ -366,10 +378,15 @@ impl<'r> Survey<'r> {
     }
 
     /// The catalog does not say which object a skipped resource names.
-    fn is_new_and_skipped(&self, resource: &Resource, undeclared: &ResourceId) -> bool {
+    fn is_new_and_skipped(&self, resource: &Resource, object: Undeclared<'_>) -> bool {
+        // The doubt that has made an object stuck does not end with that run.
+        let is_still_in_doubt = object.may_be_login()
+            && self.last_apply.outcome(object.id) == Some(Outcome::Stuck)
+            && !self.recorded.contains_key(&resource.id);
+
         resource.state == CatalogState::Skipped
-            && resource.id.type_name == undeclared.type_name
-            && self.last_apply.outcome(&resource.id).is_none()
+            && resource.id.type_name == object.id.type_name
+            && (self.last_apply.outcome(&resource.id).is_none() || is_still_in_doubt)
     }
 
     fn undeclared_content(
