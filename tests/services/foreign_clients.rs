@@ -376,7 +376,7 @@ fn removal_keeps_what_a_foreign_module_may_mistake() {
     assert_eq!(marks(&site), "a c d\n");
 
     let respelled = apply(&site, &(mark("e", "A") + &others));
-    assert_contains(&respelled.exits_with(3), "`mark.e` may declare it now");
+    assert_contains(&respelled.exits_with(3), "`mark.e` may still need it");
     let edited = MARK.replace("lower(self.name)", "lower(\"${self.name}\")");
     let site = ClientFixture::new(site.node, "mark", edited.as_bytes(), r#""plain""#);
     assert_contains(
@@ -384,6 +384,19 @@ fn removal_keeps_what_a_foreign_module_may_mistake() {
         "another version of its module",
     );
     assert_eq!(marks(&site), "a c d\n");
+
+    // A condition may skip the new object, so the old one stays. It is not forgotten.
+    let conditional = |name: &str| {
+        let attributes =
+            format!(r#"name = "{name}"; text = "x"; meta {{; control {{ if = true }}; }}"#);
+        resource("mark", "f", &attributes) + &mark("e", "A") + &mark("c", "c")
+    };
+    let _ = apply(&site, &conditional("f"));
+    for _ in 0..2 {
+        assert_contains(&apply(&site, &conditional("g")), "`mark.f` may still need it");
+    }
+    let _ = apply(&site, &(mark("f", "g") + &mark("e", "A") + &mark("c", "c")));
+    assert_eq!(marks(&site), "a c d g\n");
 }
 
 #[test]

@@ -218,7 +218,7 @@ scenario() {
     site 'b joann one 3001' 'c c one 3001' 'd d one 3001'; exits 0 apply; [ ! -e 3001/jo.ann ]
     site 'b joann one 3001' 'c c one 3001' 'e d. one 3001'; exits 3 apply; exits 0 apply; [ ! -e 3001/d ]
     site 'f f one 3001' 'b joann one 3001' 'e d. one 3001'; sed -i '0,/^text.*/s//meta {\ncontrol { if = false }\n}/' site.hcl
-    exits 3 apply; exits 3 apply; says '`object.f` may declare it now'
+    exits 3 apply; exits 3 apply; says '`object.f` may still need it'
 
     : An object that was there before stays the recorded one, although a twin has taken its place.
     begin; echo 90 one - > 3001/a

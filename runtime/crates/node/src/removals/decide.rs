@@ -116,9 +116,8 @@ pub(crate) fn decide(departure: &Departure) -> Fate {
             if departure.may_be_login && departure.data.is_none() && !is_permanent =>
         {
             Fate::Stuck {
-                why: format!("`{heir}` may declare it now"),
-                way_out: "if that is another object, delete this one with `ensure = \"absent\"`"
-                    .to_owned(),
+                why: format!("`{heir}` may still need it"),
+                way_out: "if not, delete it with `ensure = \"absent\"`".to_owned(),
             }
         }
         (Some(Heir::Possible(heir)), _) => leave(format!("`{heir}` may declare it now")),
@@ -216,7 +215,7 @@ mod tests {
             ("open", "stuck: the account was there before, and can still log in"),
             ("created needed changed", "stuck: `file.other` still needs it"),
             ("created changed denied", "stuck: somebody has changed it"),
-            ("created possible login", "stuck: `file.other` may declare it now"),
+            ("created possible login", "stuck: `file.other` may still need it"),
             ("created possible login data", "leave: `file.other` may declare it now"),
             ("created denied", "stuck: the policy denies it"),
             ("access denied", "stuck: the policy denies it"),

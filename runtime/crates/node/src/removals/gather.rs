@@ -321,11 +321,16 @@ impl<'r> Survey<'r> {
             };
             let edits_same_file =
                 may_take_over(self.admitted, resource, object.id, object.claims) && is_new();
+            let is_conditional_successor = resource.control.is_some()
+                && object.may_be_login()
+                && object.recorded.removal.successor.as_ref() == Some(&resource.id);
+
             match access {
                 // A doubt is no reason to keep access.
                 Some(access) => edits_same_file && super::access::is_repeated(access, resource),
                 None => {
                     edits_same_file
+                        || is_conditional_successor
                         || self.is_new_and_skipped(resource, object)
                         || (is_respelled(resource, object.claims)
                             && self.has_same_id(object, resource) != Some(false))

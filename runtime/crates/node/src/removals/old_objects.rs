@@ -97,12 +97,15 @@ fn address_of_left_object(
     resource: &Resource,
 ) -> Option<ResourceId> {
     let id = &resource.id;
-    // A resource that may be skipped, or may not be replaced, must not lose its object.
-    if resource.control.is_some() || resource.forbids_replacement {
+    let held = own_claim(id, own.get(id)?)?;
+
+    // A resource that may be skipped, or may not be replaced, must not lose its object. A login is stuck instead.
+    let may_be_login =
+        held.domain == Domain::User.as_str() || own[id].iter().any(Claim::is_in_own_domain);
+    if (resource.control.is_some() && !may_be_login) || resource.forbids_replacement {
         return None;
     }
 
-    let held = own_claim(id, own.get(id)?)?;
     let claim = own_claim(id, resource.all_claims())?;
     // Values of kernel parameters, for example, are not part of the object. Nor is a home part
     // of its account.
