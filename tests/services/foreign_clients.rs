@@ -375,8 +375,10 @@ fn removal_keeps_what_a_foreign_module_may_mistake() {
     let _ = apply(&site, &(mark("a", "a") + &others)).exits_with(2);
     assert_eq!(marks(&site), "a c d\n");
 
-    let respelled = apply(&site, &(mark("e", "A") + &others));
-    assert_contains(&respelled.exits_with(3), "`mark.e` may still need it");
+    for _ in 0..2 {
+        let respelled = apply(&site, &(mark("e", "A") + &others));
+        assert_contains(&respelled.exits_with(3), "`mark.e` may still need it");
+    }
     let edited = MARK.replace("lower(self.name)", "lower(\"${self.name}\")");
     let site = ClientFixture::new(site.node, "mark", edited.as_bytes(), r#""plain""#);
     assert_contains(

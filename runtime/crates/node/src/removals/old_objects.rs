@@ -152,6 +152,19 @@ pub(super) fn has_two_names(admitted: &AdmittedBundle, resource: &Resource) -> b
     has_single_part(admitted, resource) && (resource.claims.len() > 1 || has_secret())
 }
 
+/// Like [`own_claim`], but passes over a directory that all resources of a type for a program share.
+fn naming_claim<'c>(
+    id: &ResourceId,
+    claims: impl IntoIterator<Item = &'c Claim>,
+) -> Option<&'c Claim> {
+    let claims: Vec<&Claim> = claims.into_iter().collect();
+    let own = own_claim(id, claims.iter().copied())?;
+    match claims.into_iter().find(|claim| claim.is_in_own_domain()) {
+        Some(name) if own.qualifier == DIRECTORY_QUALIFIER => Some(name),
+        _ => Some(own),
+    }
+}
+
 /// Returns the resources whose object another one of their type declares now, each with that heir.
 pub(crate) fn heirs(
     admitted: &AdmittedBundle,
@@ -164,7 +177,7 @@ pub(crate) fn heirs(
         } else {
             &[]
         };
-        let domain = own_claim(&resource.id, held).map(|claim| &claim.domain);
+        let domain = naming_claim(&resource.id, held).map(|claim| &claim.domain);
         held.iter()
             .filter(|held| Some(&held.domain) == domain)
             .any(|held| resource.all_claims().any(|claim| claim.overlaps(held)))
@@ -177,7 +190,7 @@ pub(crate) fn heirs(
     let mut new: BTreeMap<_, _> = new
         .filter_map(|resource| {
             Some((
-                (&resource.id.type_name, own_claim(&resource.id, resource.all_claims())?),
+                (&resource.id.type_name, naming_claim(&resource.id, resource.all_claims())?),
                 resource,
             ))
         })
@@ -185,7 +198,7 @@ pub(crate) fn heirs(
 
     let left = own.iter().filter(|(id, _)| is_recorded(id) && !keeping.contains(id));
     left.filter_map(|(id, claims)| {
-        let own = own_claim(id, claims)?;
+        let own = naming_claim(id, claims)?;
         let shares_name = |heir: &Resource| {
             heir.id.type_name == id.type_name
                 && heir.claims.iter().any(|claim| claims.contains(claim))
