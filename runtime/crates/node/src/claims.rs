@@ -91,12 +91,17 @@ impl RunClaims {
 }
 
 /// Returns the attributes that a resource declares, with the options of its provider as
-/// `PROVIDER.OPTION`. Replaces each sensitive value with a fingerprint.
+/// `PROVIDER.OPTION`. Replaces each sensitive value with a fingerprint. `None` if no other manifest can share the object.
 fn declared_attributes(
     resolved: &ResolvedResource,
     claims: &[Claim],
     fingerprints: &SecretFingerprints,
 ) -> Option<CanonicalJson> {
+    // Only one record can say that a run has created the object. A second manifest would outlive that record.
+    if resolved.admitted().is_for_api() && claims.iter().any(Claim::is_in_own_domain) {
+        return None;
+    }
+
     // Of an object that only its module knows, such as a container, a default may be as binding as any other value.
     let is_of_host = |claim: &Claim| {
         claim.domain == host_access::PATH || host_access::Domain::parse(&claim.domain).is_some()

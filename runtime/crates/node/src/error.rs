@@ -160,6 +160,9 @@ impl NodeError {
             Self::Claims(conflicts) if conflicts.list.iter().all(|conflict| conflict.owner == conflict.holder) => {
                 Some("both are the same object on this node, for example through a symbolic link: declare it once".into())
             }
+            Self::Claims(conflicts) if conflicts.list.iter().all(|conflict| conflict.claim.is_in_own_domain() && conflict.attribute.is_none()) => {
+                Some("declare the object in only one manifest; to move it, first give it up with `runtime disown`".into())
+            }
             Self::Claims(_) => Some(
                 "declare the object in only one manifest or identically in both, or give it up with `runtime disown`".into(),
             ),

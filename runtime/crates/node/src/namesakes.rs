@@ -2,30 +2,39 @@
 //! names, and two types can manage the same objects.
 
 use host_access::objects::http::parse_server;
+use runtime_model::description::ABSENT;
 use runtime_model::ids::OwnerName;
 use runtime_state::{ClaimHolding, StateView, StoreError};
 use serde_json::Value as Json;
 
+use crate::context::RunContext;
+
 /// Identity of an object of an API, as in its claim.
 pub(crate) struct ApiObject {
     domain: String,
-    pub(crate) server: String,
+    /// `None` for a type with a constant `origin`, which the claim does not name.
+    pub(crate) server: Option<String>,
     /// The other attributes of the identity.
     pub(crate) names: Vec<Json>,
 }
 
 impl ApiObject {
-    /// Returns `None` for a claim on any other object.
+    /// Returns `None` unless the domain is that of a module.
     pub(crate) fn claimed(domain: &str, key: &[u8]) -> Option<Self> {
-        let mut names: Vec<Json> = serde_json::from_slice(key).ok()?;
-        let position =
-            names.iter().position(|name| name.as_str().and_then(parse_server).is_some())?;
-        let server = names.remove(position).as_str()?.to_owned();
+        if !domain.contains('/') {
+            return None;
+        }
+
+        // The key of a single name is no list.
+        let mut names: Vec<Json> = serde_json::from_slice(key)
+            .unwrap_or_else(|_| vec![String::from_utf8_lossy(key).into()]);
+        let position = names.iter().position(|name| name.as_str().and_then(parse_server).is_some());
+        let server = position.and_then(|position| names.remove(position).as_str().map(Into::into));
         Some(Self { domain: domain.to_owned(), server, names })
     }
 }
 
-/// The objects of APIs that other manifests of the node declare.
+/// The objects of APIs that other resources of the node declare.
 pub(crate) struct ObjectsOfOthers(Vec<HeldObject>);
 
 struct HeldObject {
@@ -37,12 +46,20 @@ struct HeldObject {
 impl ObjectsOfOthers {
     pub(crate) fn read<'h>(
         view: &StateView,
+        context: &RunContext,
         holdings: impl IntoIterator<Item = &'h ClaimHolding>,
     ) -> Result<Self, StoreError> {
+        let is_builtin =
+            |name: &str| context.engine.builtins().iter().any(|builtin| builtin.name == name);
+
         let mut objects = Vec::new();
         for ClaimHolding { owner, held } in holdings {
-            if let Some(object) = ApiObject::claimed(&held.claim.domain, &held.claim.key.0) {
-                let outputs = view.recorded(owner, &held.resource)?.and_then(|last| last.outputs);
+            if let Some(object) = ApiObject::claimed(&held.claim.domain, &held.claim.key.0)
+                && (object.server.is_some() || !is_builtin(held.resource.type_name.as_str()))
+                && let last = view.recorded(owner, &held.resource)?
+                && last.as_ref().is_none_or(|last| last.inputs.json()["ensure"] != ABSENT)
+            {
+                let outputs = last.and_then(|last| last.outputs);
                 objects.push(HeldObject { object, owner: owner.clone(), outputs });
             }
         }
@@ -67,13 +84,15 @@ impl HeldObject {
             .zip(outputs)
             .is_some_and(|(id, outputs)| outputs.values().all(|value| value != id));
 
-        self.object.names == object.names
-            && match (self.object.domain == object.domain, self.object.server == object.server) {
-                (true, false) => !has_other_id,
-                // The ids of two types cannot be compared.
-                (false, true) => true,
-                _ => false,
-            }
+        let own = &self.object;
+        if own.names != object.names {
+            false
+        } else if own.domain == object.domain {
+            own.server != object.server && !has_other_id
+        } else {
+            // The ids of two types cannot be compared.
+            own.server == object.server || own.server.is_none() || object.server.is_none()
+        }
     }
 }
 
@@ -85,8 +104,10 @@ mod tests {
 
     #[test]
     fn namesake_differs_in_server_or_type() {
-        let object = |domain, server, name| {
-            ApiObject::claimed(domain, json!([server, name]).to_string().as_bytes()).unwrap()
+        let object = |domain, server: &str, name: &str| {
+            let list = json!([server, name]).to_string();
+            ApiObject::claimed(domain, if server.is_empty() { name } else { &list }.as_bytes())
+                .unwrap()
         };
         let own = object("label/object", "https://a", "bug");
 
@@ -97,6 +118,7 @@ mod tests {
             ("label/object", "https://b", "wish", Some("1"), false),
             ("tag/object", "https://a", "bug", Some("2"), true),
             ("tag/object", "https://b", "bug", Some("1"), false),
+            ("tag/object", "", "bug", Some("2"), true),
         ] {
             let other = HeldObject {
                 object: object(domain, server, name),

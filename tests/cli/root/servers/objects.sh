@@ -82,13 +82,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
             head, _, tail = str(self.headers).partition("token-30")
             self.error_message_format = "%(explain)s"
             return self.send_error(400, explain=head + "token-30" if quote.read_text() == "start\n" else "ken-30" + tail)
-        found = path.read_text().split() if path.is_file() and not (self.path == "/a" and is_hidden()) else None
+        is_visible = "stranger" not in str(self.headers) and not (self.path == "/a" and is_hidden())
+        found = path.read_text().split() if path.is_file() and is_visible else None
         if self.command == "PUT":
             new = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             found = found or [str(next(ids)), "-", "-"]
             path.write_text(f"{found[0]} {(new[0] or found[1]).lower()} {new[1] or found[2]}")
         elif self.command == "DELETE":
             path.unlink(missing_ok=True)
+        if self.command == "PUT" and pathlib.Path("slow").exists():
+            return self.send_error(504)
         self.send_response(200 if found else 404)
         self.end_headers()
         self.wfile.write(json.dumps(found).encode())
@@ -208,6 +211,12 @@ scenario() {
     exits 3 undo --owner site; says '`other` may declare'; holds a 'one -'
     site 'b b one 3001'; exits 3 apply; says 'under another name'; holds a 'one -'
 
+    : Nor does an undo delete one that a later run has found under another name.
+    begin; site 'a a one 3001'; exits 0 apply
+    rmdir 3002; ln -s 3001 3002
+    site 'a a one 3001' 'b a one 3002'; exits 0 apply
+    exits 3 undo; holds a 'one -'
+
     : An object of another server with another id stops neither.
     begin; echo 9000 one - > 3002/a; site 'a a one 3002'; sed -i 's/"site"/"other"/' site.hcl; exits 0 apply
     site 'a a one 3001'; exits 0 apply; exits 0 undo --owner site; [ ! -e 3001/a ]
@@ -235,7 +244,28 @@ scenario() {
     begin; echo 'echo 90 one precious > 3001/a; false' > hook
     site 'a a one 3001'; exits 1 apply
     : > hook; exits 0 apply
-    site; exits 0 apply; holds a 'one precious'
+    site; exits 3 apply; holds a 'one precious'
+
+    : No removal forgets an object that a failed or killed run may have created.
+    begin; site 'a a UPPER 3001'; touch slow; exits 1 apply; rm slow
+    site; exits 3 apply; says 'no run is known to have created it'
+    site 'a a one 3001'; sed -i 's/^text.*/ensure = "absent"/' site.hcl; exits 0 apply; [ ! -e 3001/a ]
+    site; exits 0 apply
+    begin; site 'a a one 3001'; kill_at PUT/a; exits 137 apply
+    site; exits 3 apply
+    begin; site 'a a one 3001'; echo false > hook; exits 1 apply
+    site; exits 0 apply
+
+    : No deletion believes new credentials that miss the object.
+    for next in 'b b one 3001' 'a c one 3001'; do
+        begin; site 'a a one 3001'; exits 0 apply
+        site "$next"; sed -i s/token-3001/token-stranger/ site.hcl; apply && exit 1
+        site "$next"; apply || true; exits 0 apply; [ ! -e 3001/a ]
+    done
+
+    : Only one manifest declares an object.
+    begin; site 'a a one 3001'; exits 0 apply
+    sed -i 's/"site"/"other"/' site.hcl; exits 4 apply; says 'in only one manifest'
 
     : An undo takes no stranger for the object that it restores.
     begin; site 'a a one 3001'; exits 0 apply
@@ -263,7 +293,7 @@ scenario() {
     : Nothing deletes an object that the server has only hidden during a run.
     begin; echo 90 one precious > 3001/a; site 'a a one 3001'; exits 0 apply
     touch hidden; echo 'rm hidden' > hook; exits 0 apply; : > hook
-    site; exits 0 apply; holds a 'one precious'
+    site; exits 3 apply; holds a 'one precious'
     begin; echo 90 one precious > 3001/a; site 'a a one 3001'; exits 0 apply
     touch hidden; echo 'rm hidden' > hook; exits 0 apply; : > hook
     exits 3 undo; holds a 'one precious'

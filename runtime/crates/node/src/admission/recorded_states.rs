@@ -16,6 +16,15 @@ use serde_json::Value as Json;
 use super::{AdmittedModule, AdmittedProvider, required_access};
 
 impl AdmittedModule {
+    /// Returns true for a foreign type that changes its objects through HTTP requests.
+    pub(crate) fn is_for_api(&self) -> bool {
+        let description = self.module.description();
+        let mut needs = description.capabilities.iter();
+        !self.grant.builtin
+            && (description.server.is_some()
+                || needs.any(|need| need.interface == "http" && need.action == "change"))
+    }
+
     /// Validates a state that admission has not seen. Requires a large stack.
     ///
     /// # Errors

@@ -32,10 +32,10 @@ impl SecretFingerprints {
     }
 
     /// Returns where a later run can find the value in `slot` again.
-    pub(super) fn origin(&self, slot: &SecretSlot, has_server: bool) -> Option<SecretOrigin> {
+    pub(super) fn origin(&self, slot: &SecretSlot, is_for_api: bool) -> Option<SecretOrigin> {
         let value = self.secrets.slot(slot)?;
         match self.secrets.node_secrets().iter().find(|(_, of_node)| **of_node == value) {
-            Some((name, _)) if has_server => {
+            Some((name, _)) if is_for_api => {
                 Some(SecretOrigin::NodeValue(name.clone(), self.of_value(slot)?))
             }
             Some((name, _)) => Some(SecretOrigin::Node(name.clone())),

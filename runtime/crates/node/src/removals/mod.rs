@@ -37,8 +37,8 @@ use runtime_state::{ClaimHolding, DroppedPart, OldObjects, StateView, Store};
 
 pub(crate) use self::access::{GatedAccess, declares_entry};
 use self::decide::{Account, Departure, Fate, Heir, decide};
-pub(crate) use self::gather::has_lost_access;
 use self::gather::{Survey, Undeclared};
+pub(crate) use self::gather::{has_lost_access, is_deletable_by_api};
 use self::history::RunTimes;
 use self::history::{ClaimsOf, claims_by_holder, last_apply, own_claim};
 use self::old_objects::{
@@ -258,7 +258,7 @@ impl Planner<'_> {
             RunTimes::read(view, owner)?,
             &inventory.recorded,
             claims,
-            ObjectsOfOthers::read(view, &inventory.of_other_manifests)?,
+            ObjectsOfOthers::read(view, self.context, &inventory.of_other_manifests)?,
             &last_apply,
         );
 
@@ -738,15 +738,17 @@ fn separate_old_objects(
     parts: Vec<DroppedPart>,
     left_to_rules: BTreeSet<ResourceId>,
 ) -> KeptObjects {
-    let has_given_rights = |id: &ResourceId, recorded: &ResourceRecord| {
+    let may_give_access = |id: &ResourceId, recorded: &ResourceRecord| {
         let description = admitted.modules[&id.type_name].module.description();
         let properties = Properties::of_desired(&recorded.inputs.json(), description);
         !gather::memberships(own_claim(id, &own[id]), &properties).is_empty()
             || gather::declared_right(description, recorded).is_some()
+            || (is_deletable_by_api(admitted.modules.get(&id.type_name), &own[id])
+                && recorded.inputs.json()["ensure"] != ABSENT)
     };
     let is_deletable = |id: &ResourceId, recorded: &ResourceRecord| {
         recorded.removal.deletes
-            && (recorded.removal.is_created || has_given_rights(id, recorded))
+            && (recorded.removal.is_created || may_give_access(id, recorded))
             && !unresolved.contains_key(id)
             && !left_to_rules.contains(id)
     };

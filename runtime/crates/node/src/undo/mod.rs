@@ -35,7 +35,9 @@ use runtime_model::saved_plan::ReleaseIdentity;
 use runtime_model::status::Rollback;
 use runtime_model::undo_limits::UndoLimits;
 use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
-use runtime_state::{FingerprintKey, HeldClaim, RunKind, StateView, Store, StoreError};
+use runtime_state::{
+    FingerprintKey, HeldClaim, MAX_STORED_RUNS, RunKind, StateView, Store, StoreError,
+};
 
 use self::policy::TodaysPolicy;
 use crate::admission::AdmittedBundle;
@@ -696,6 +698,10 @@ pub(crate) fn remaining_key_notes(
     Ok(notes)
 }
 
+fn reason_to_wait_for(later: &StoredLog) -> String {
+    format!("the later run {} may need it; undo that run first", later.header.run)
+}
+
 /// The run to roll back.
 struct Selection<'l> {
     target: &'l StoredLog,
@@ -833,7 +839,12 @@ impl<'l> Selection<'l> {
                 && holding.owner != self.target.header.owner
                 && holding.held.claim.qualifier.is_empty()
         });
-        let objects_of_others = ObjectsOfOthers::read(view, others.clone())?;
+        let recorded_later = self.recorded_later(view)?;
+        let own = holdings.iter().filter(|holding| {
+            holding.owner == self.target.header.owner
+                && recorded_later.contains(&holding.held.resource)
+        });
+        let objects_of_others = ObjectsOfOthers::read(view, context, others.clone().chain(own))?;
         let others: BTreeMap<_, _> = others
             .map(|holding| {
                 (
@@ -851,6 +862,10 @@ impl<'l> Selection<'l> {
                 return None;
             }
             let object = ApiObject::claimed(domain, key.as_bytes())?;
+            // That run may have deleted the object, and no id tells it from a stranger's under the same name.
+            if let (Some(later), None) = (self.later, &state.stable_id) {
+                return Some(reason_to_wait_for(later));
+            }
             let owner = objects_of_others.namesake(&object, state.stable_id.as_deref())?;
             Some(format!("`{owner}` may declare the same object under another name"))
         });
@@ -861,10 +876,7 @@ impl<'l> Selection<'l> {
                 && step.effect == StepEffect::Delete
                 && is_used_by_others
             {
-                step.effect = StepEffect::Keep(format!(
-                    "the later run {} may need it; undo that run first",
-                    later.header.run
-                ));
+                step.effect = StepEffect::Keep(reason_to_wait_for(later));
             }
 
             // Any manifest can add its rules to a table. The undo sees by itself if another manifest has changed that table.
@@ -885,6 +897,15 @@ impl<'l> Selection<'l> {
         }
 
         Ok(undo)
+    }
+
+    /// Returns the resources of the manifest whose record a later run has written.
+    fn recorded_later(&self, view: &StateView) -> Result<BTreeSet<ResourceId>, StoreError> {
+        let LogHeader { run, owner, .. } = &self.target.header;
+        let runs = view.runs(Some(owner), MAX_STORED_RUNS)?.into_iter().map(|record| record.run);
+        let later: Vec<_> = runs.take_while(|other| other != run).collect();
+        let recorded = view.recorded_by(owner)?.into_iter();
+        Ok(recorded.filter(|(_, run)| later.contains(run)).map(|(id, _)| id).collect())
     }
 
     /// Returns a note for an operator whose undo has no step to make.

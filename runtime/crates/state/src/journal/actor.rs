@@ -159,6 +159,11 @@ impl JournalHandle {
         })
     }
 
+    /// Deletes the record of a resource. The write is deferred as in [`JournalHandle::settle`].
+    pub fn forget(&self, owner: &OwnerName, resource: &ResourceId) -> Result<(), JournalError> {
+        self.write(DeferredWrite::Forget { owner: owner.clone(), resource: resource.clone() })
+    }
+
     /// Closes an owed refresh obligation that lapses without a change. The write is deferred as in
     /// [`JournalHandle::settle`].
     pub fn close(&self, obligation: i64, closing: CloseReason) -> Result<(), JournalError> {

@@ -241,6 +241,16 @@ pub enum SecretOrigin {
     Fingerprint(String),
 }
 
+impl SecretOrigin {
+    /// Returns the fingerprint of the value, if the record has it.
+    pub fn fingerprint(&self) -> Option<&str> {
+        match self {
+            Self::Node(_) => None,
+            Self::NodeValue(_, fingerprint) | Self::Fingerprint(fingerprint) => Some(fingerprint),
+        }
+    }
+}
+
 impl ResourceRecord {
     /// Returns true if a difference from `desired` is drift. An earlier run must have observed the
     /// object as converged, with the same desired state, sensitive values and component. Something

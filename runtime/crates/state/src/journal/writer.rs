@@ -51,6 +51,7 @@ pub(super) enum DeferredWrite {
     Settle { intent: IntentId, settlement: Box<Settlement> },
     Resolve { intent: IntentId, resolution: IntentResolution, detail: Option<String> },
     Record { owner: OwnerName, resource: ResourceId, record: Box<ResourceRecord> },
+    Forget { owner: OwnerName, resource: ResourceId },
     Close { obligation: i64, closing: CloseReason },
 }
 
@@ -284,6 +285,9 @@ fn write_deferred(
         }
         DeferredWrite::Record { owner, resource, record } => {
             batch.record(run, owner, resource, record)
+        }
+        DeferredWrite::Forget { owner, resource } => {
+            crate::disown::forget(batch, owner, std::slice::from_ref(resource))
         }
     }
 }

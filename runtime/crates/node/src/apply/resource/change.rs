@@ -47,6 +47,7 @@ impl ResourceTurn<'_> {
 
         let operation = IntentOperation::Converge(journal_action(self.report.action));
         self.run.request_reboot(self.resolved, needs_reboot);
+        let is_recorded_early = self.record_before_creation()?;
         let token = self.run.journal().intend(self.new_intent(operation)).await?;
         context.staging_name = Some(token.staging_name().to_string());
         // The gate opens only once the intent is on disk, so that recovery finds an interrupted
@@ -64,7 +65,11 @@ impl ResourceTurn<'_> {
             Err(verdict) => {
                 // A second turn would hide a denial that the module has not admitted.
                 let was_denied = attempt.host().denied_change().is_some();
+                let has_changed_nothing = verdict.failure.effect == EffectClass::BeforeChange;
                 let conclusion = self.settle_failed_change(token, verdict).await?;
+                if is_recorded_early && (has_changed_nothing || self.is_still_missing().await) {
+                    self.run.journal().forget(&self.run.owner, self.resolved.id())?;
+                }
                 Conclusion { has_obstacle: conclusion.has_obstacle && !was_denied, ..conclusion }
             }
         };

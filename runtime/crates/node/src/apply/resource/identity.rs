@@ -1,23 +1,27 @@
 //! Distinguishes the recorded object from another one with its name, for types with stable ids.
 
 use std::borrow::Cow;
+use std::time::Instant;
 
 use runtime_engine::declaration::comparison::StateComparison;
 use runtime_engine::declaration::deletion::with_credentials;
 use runtime_engine::{
-    Attempt, AttemptError, CheckResult, Fault, GuestCallError, InSyncReading, PriorState,
-    canonical_json,
+    Attempt, AttemptError, CheckResult, Fault, GuestCallError, InSyncReading, LifecycleContext,
+    PriorState, canonical_json,
 };
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::description::{Attribute, CONFIGURATION_BLOCK, Selectors};
+use runtime_model::description::{ABSENT, Attribute, CONFIGURATION_BLOCK, Selectors};
 use runtime_model::desired_state::DesiredState;
+use runtime_model::ids::SecretSlot;
 use runtime_model::report::{Action, ReportedPhase, RunMode};
+use runtime_model::secret::has_slot;
 use runtime_state::journal::{JournalError, ResourceRecord};
 use serde_json::Value as Json;
 
 use super::ResourceTurn;
 use crate::apply::verdict;
 use crate::apply::verdict::{AttemptActivity, FailureVerdict};
+use crate::removals::is_deletable_by_api;
 use crate::resolve::{ResolvedResource, is_configuration_slot, with_own_slots};
 
 /// The object that a record describes, as it is now.
@@ -167,9 +171,86 @@ impl ResourceTurn<'_> {
     }
 
     pub(super) fn is_of_api(&self) -> bool {
-        let has_server = self.resolved.module().description().server.is_some();
-        (has_server || self.selectors().stable_id.is_some())
-            && !self.resolved.admitted().grant.builtin
+        let module = self.resolved.admitted();
+        module.is_for_api() || (self.selectors().stable_id.is_some() && !module.grant.builtin)
+    }
+
+    /// Records an object of an API before its creation, because a server may create it and still answer with an error.
+    /// A removal is then stuck, and does not forget the object. Returns false if there is no need.
+    pub(super) fn record_before_creation(&self) -> Result<bool, JournalError> {
+        let has_record = self.replaced.is_none() && self.own_record().is_some();
+        if self.report.action != Action::Create
+            || has_record
+            || !is_deletable_by_api(Some(self.resolved.admitted()), self.resolved.claims())
+        {
+            return Ok(false);
+        }
+
+        let mut record =
+            ResourceRecord { secrets: None, converged: false, ..self.record(None, None) };
+        if !record.removal.deletes {
+            return Ok(false);
+        }
+        record.removal.is_created = false;
+        self.run.journal().keep(&self.run.owner, self.resolved.id(), record)?;
+        Ok(true)
+    }
+
+    /// Returns true if a new check shows that a failed creation has left no object.
+    pub(super) async fn is_still_missing(&mut self) -> bool {
+        self.started = Instant::now();
+        let Ok(mut attempt) = self.attempt().await else { return false };
+        let result = attempt.check(&self.resolved.desired, &LifecycleContext::default()).await;
+        matches!(result, Ok(CheckResult::NeedsApply(needed)) if needed.action == Action::Create)
+    }
+
+    /// Returns true if the run misses the recorded object of an API with other credentials than the last run has had.
+    /// They may be those of another account, to which the server does not show the object.
+    pub(super) fn misses_object_with_new_login(
+        &self,
+        object: &RecordedObject,
+        result: &Result<CheckResult, AttemptError>,
+    ) -> bool {
+        let is_missed = match (object, result) {
+            (RecordedObject::Gone, Ok(_)) => true,
+            (RecordedObject::Unknown, Ok(CheckResult::InSync(_))) => {
+                self.is_absent() && (self.resolved.is_removal() || self.has_recorded_identity())
+            }
+            (RecordedObject::Unknown, Ok(CheckResult::NeedsApply(needed))) => {
+                needed.action == Action::Create && self.own_record().is_some()
+            }
+            _ => false,
+        };
+        is_missed && self.replaced.is_none() && self.has_new_login()
+    }
+
+    fn has_new_login(&self) -> bool {
+        let Some(recorded) = self.recorded() else { return false };
+        let last = self.recorded_desired_state(recorded).json();
+        if !self.resolved.admitted().is_for_api()
+            || !recorded.removal.deletes
+            || last["ensure"] == ABSENT
+        {
+            return false;
+        }
+
+        // A type with a constant `origin` may have its token among the attributes of the object.
+        let slots = &self.resolved.secrets;
+        let has_shared_login = slots.iter().any(is_configuration_slot);
+        let is_new_secret = |slot: &SecretSlot| {
+            let value = self.run.fingerprints.of_value(slot);
+            let mut origins = recorded.removal.secret_origins.values();
+            self.run.fingerprints.secrets.slot(slot).is_some()
+                && origins.all(|origin| origin.fingerprint() != value.as_deref())
+        };
+        let mut logins =
+            slots.iter().filter(|slot| !has_shared_login || is_configuration_slot(slot));
+
+        let desired = self.resolved.desired.json();
+        let mut settings = desired[CONFIGURATION_BLOCK].as_object().into_iter().flatten();
+        logins.any(is_new_secret)
+            || settings
+                .any(|(name, value)| !has_slot(value) && last[CONFIGURATION_BLOCK][name] != *value)
     }
 
     /// Returns true if a foreign module has seen an object under the recorded name, and its check has then found none.

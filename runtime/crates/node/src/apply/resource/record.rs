@@ -142,11 +142,11 @@ impl ResourceTurn<'_> {
         if self.resolved.removed() == Removed::Delete || is_of_hotfix {
             removal.deletes = true;
             removal.has_own_configuration = self.resolved.resource().has_own_configuration;
-            let has_server = self.resolved.module().description().server.is_some();
+            let is_for_api = self.resolved.admitted().is_for_api();
             let slots = self.resolved.secrets.iter();
             removal.secret_origins = slots
                 .filter_map(|slot| {
-                    Some((slot.clone(), self.run.fingerprints.origin(slot, has_server)?))
+                    Some((slot.clone(), self.run.fingerprints.origin(slot, is_for_api)?))
                 })
                 .collect();
             removal.requires = self
