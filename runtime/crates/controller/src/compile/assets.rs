@@ -226,10 +226,7 @@ fn acquire_diagnostic(pending: &PendingAsset, error: &AcquireError) -> Diagnosti
         AssetOrigin::Local(path) | AssetOrigin::Directory(path) => {
             format!("cannot read the file `{path}`")
         }
-        // Omit the query, which may contain a token.
-        AssetOrigin::Url(address) => {
-            format!("cannot download `{}`", address.split(['?', '#']).next().unwrap_or_default())
-        }
+        AssetOrigin::Url(address) => format!("cannot download `{}`", without_credentials(address)),
     };
     let hint = match (&pending.origin, error) {
         (AssetOrigin::Url(address), AcquireError::Status { status: 300..404 })
@@ -244,6 +241,20 @@ fn acquire_diagnostic(pending: &PendingAsset, error: &AcquireError) -> Diagnosti
 
 fn is_s3(address: &str) -> bool {
     address.get(..3).is_some_and(|start| start.eq_ignore_ascii_case("s3:"))
+}
+
+/// Returns an address without its login, and without its query, which may contain a token.
+fn without_credentials(address: &str) -> String {
+    let has_no_login = |url: url::Url| url.username().is_empty() && url.password().is_none();
+    let mut shown = address.to_owned();
+    // A password with `/` or `?` makes the address invalid, so no parser finds its end.
+    if !url::Url::parse(address).is_ok_and(has_no_login)
+        && let Some((start, end)) = address.find("//").zip(address.rfind('@'))
+        && start < end
+    {
+        shown.replace_range(start + 2..end, "…");
+    }
+    shown.split(['?', '#']).next().unwrap_or_default().to_owned()
 }
 
 #[cfg(test)]
@@ -269,5 +280,16 @@ mod tests {
             .collect();
         assert_eq!(found.len(), 2);
         assert!(found.contains(&(one, true)) && found.contains(&(other, false)));
+    }
+
+    #[test]
+    fn address_is_shown_without_credentials() {
+        for (address, shown) in [
+            ("https://a/@scope/b?token=c", "https://a/@scope/b"),
+            ("https://ann:secret@a/b", "https://…@a/b"),
+            ("https://ann:se/c?r@et@a/b?c", "https://…@a/b"),
+        ] {
+            assert_eq!(without_credentials(address), shown);
+        }
     }
 }
