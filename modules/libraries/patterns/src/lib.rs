@@ -34,7 +34,8 @@ impl Pattern {
             )
             .hint(r"write `<` and `>` without a backslash, or `\b` for the edge of a word"));
         }
-        let regex = RegexBuilder::new(text).backtrack_limit(MAX_BACKTRACKS).build();
+        let regex =
+            RegexBuilder::new(&with_plain_classes(text)).backtrack_limit(MAX_BACKTRACKS).build();
         regex.map(|regex| Self { attribute, regex }).map_err(|error| {
             Diagnostic::at(attribute, format!("`{attribute}` is no regular expression: {error}"))
         })
@@ -123,4 +124,40 @@ impl Pattern {
         )
         .hint("start the pattern with `^`, and repeat no group that has `*` or `+` in it")
     }
+}
+
+/// Escapes `[`, `&` and `~` in each class. Python takes them for characters, and the library for operations on sets.
+fn with_plain_classes(pattern: &str) -> String {
+    let mut escaped = String::new();
+    let mut in_class = false;
+    let mut rest = pattern;
+    while let Some(first) = rest.chars().next() {
+        let length = match first {
+            '\\' => rest.chars().take(2).map(char::len_utf8).sum(),
+            // A `]` at the start of a class does not end it.
+            '[' if !in_class => {
+                in_class = true;
+                ["[^]", "[]"]
+                    .iter()
+                    .find(|start| rest.starts_with(**start))
+                    .map_or(1, |start| start.len())
+            }
+            '[' if let Some((name, _)) =
+                rest.strip_prefix("[:").and_then(|name| name.split_once(":]")) =>
+            {
+                name.len() + "[::]".len()
+            }
+            '[' | '&' | '~' if in_class => {
+                escaped.push('\\');
+                1
+            }
+            _ => {
+                in_class &= first != ']';
+                first.len_utf8()
+            }
+        };
+        escaped.push_str(&rest[..length]);
+        rest = &rest[length..];
+    }
+    escaped
 }

@@ -595,6 +595,19 @@ mod tests {
     }
 
     #[test]
+    fn patterns_mean_what_they_mean_in_python() {
+        let of = |pattern: &str| Declaration::new().set("path", "/etc/a").set("pattern", pattern);
+        for (pattern, replacement, text, expected) in [
+            ("[a&&b]+", "x", "a&b\n", "x\n"),
+            ("[[]c", "x", "[c\n", "x\n"),
+            ("[]~~[:digit:]]+&&", "x", "]~1&&\n", "x\n"),
+        ] {
+            let declaration = of(pattern).set("replacement", replacement);
+            assert_eq!(edit(&declaration, text).unwrap(), expected, "{pattern}");
+        }
+    }
+
+    #[test]
     fn line_finds_its_place() {
         assert_eq!(
             edit(&line("a=2").set("pattern", "^#?a="), "#a=0\nb\na=1\n").unwrap(),
