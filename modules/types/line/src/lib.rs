@@ -209,6 +209,11 @@ fn needs_carriage_return(pattern: &str) -> bool {
     last.ends_with('\r') || last.ends_with(r"\r")
 }
 
+fn needs_edge_of_file(pattern: &str) -> bool {
+    let pattern = pattern.replace(r"\\", "");
+    [r"\A", r"\Z", r"\z"].iter().any(|anchor| pattern.contains(anchor))
+}
+
 fn is_comment(line: &str) -> bool {
     line.trim_start().starts_with(['#', ';'])
 }
@@ -321,6 +326,15 @@ impl Definition for Line {
                 "`pattern` ends with a carriage return, but sees each line without its end";
             return Err(Diagnostic::at("pattern", message)
                 .hint("to change the ends of lines, use `file` or `exec`")
+                .into());
+        }
+        if compiled.desired.replacement.is_some()
+            && compiled.desired.pattern.as_deref().is_some_and(needs_edge_of_file)
+        {
+            let message =
+                "`pattern` looks for the start or end of the file, but sees one line at a time";
+            return Err(Diagnostic::at("pattern", message)
+                .hint("write `^` or `$`, and make the pattern match only that line")
                 .into());
         }
         if compiled.desired.replacement.is_some() && compiled.desired.ensure == Presence::Absent {
@@ -586,6 +600,7 @@ mod tests {
         assert!(edit(&of(r"^a[^\n]*").set("replacement", "b"), "ab\n").is_ok());
         for invalid in [
             of(r"a\nb").set("replacement", "c"),
+            of(r"\Aa").set("replacement", "c"),
             of("a"),
             of("a").set("replacement", r"\1"),
             line("a").set("replacement", "b"),
