@@ -382,7 +382,10 @@ impl Definition for Line {
             return Err(Diagnostic::at(second, message).into());
         }
         if let Some(pattern) = desired.parsed_pattern()?
+            && desired.replacement.is_none()
             && pattern.is_match("")?
+            // Unless the pattern also matches any text, it is meant to remove the empty lines.
+            && (desired.ensure == Presence::Present || pattern.is_match("any text")?)
         {
             return Err(Diagnostic::at(
                 "pattern",
@@ -586,6 +589,7 @@ mod tests {
     fn pattern_alone_removes_and_replaces() {
         let of = |pattern: &str| Declaration::new().set("path", "/etc/a").set("pattern", pattern);
         assert_eq!(edit(&of("^a").set("ensure", "absent"), "a1\n\nb\na2\n").unwrap(), "\nb\n");
+        assert_eq!(edit(&of(r"^\s*$").set("ensure", "absent"), "a\n\n \nb\n").unwrap(), "a\nb\n");
         for (pattern, replacement, expected) in [
             ("old", "$new", Ok("$new $new\r\nk=$new\r\n")),
             ("^(k)=.*", r"\1=\\1", Ok("old old\r\nk=\\1\r\n")),
@@ -602,6 +606,7 @@ mod tests {
             of(r"a\nb").set("replacement", "c"),
             of(r"\Aa").set("replacement", "c"),
             of("a"),
+            of("a|").set("ensure", "absent"),
             of("a").set("replacement", r"\1"),
             line("a").set("replacement", "b"),
         ] {
@@ -615,6 +620,8 @@ mod tests {
         for (pattern, replacement, text, expected) in [
             ("[a&&b]+", "x", "a&b\n", "x\n"),
             ("[[]c", "x", "[c\n", "x\n"),
+            (" *$", "", "a  \nb\n", "a\nb\n"),
+            ("^(?!#)", "#", "a\n#b\n", "#a\n#b\n"),
             ("[]~~[:digit:]]+&&", "x", "]~1&&\n", "x\n"),
         ] {
             let declaration = of(pattern).set("replacement", replacement);
