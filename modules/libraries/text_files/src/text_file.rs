@@ -651,8 +651,8 @@ impl Lines {
             .unwrap_or(index)
     }
 
-    /// Returns the changed form of `text`. Each line that it had keeps its end. A new one gets the
-    /// end of the first.
+    /// Returns the changed form of `text`. Each line that it had keeps its end, also if only its text is
+    /// replaced. A new one gets the end of the first.
     pub fn text(&self, text: &str) -> String {
         let old = lines_with_endings(text);
         let is_same = |((old, _), new): &(&(&str, &str), &String)| old == new;
@@ -674,6 +674,7 @@ impl Lines {
             let end = match (index < head, left <= tail) {
                 (true, _) => Some(old[index].1),
                 (_, true) => Some(old[old.len() - left].1),
+                _ if old.len() == self.list.len() && !old[index].1.is_empty() => Some(old[index].1),
                 _ => ends.get_mut(line.as_str()).and_then(VecDeque::pop_front),
             };
             changed.extend([line, end.filter(|end| !end.is_empty() || left == 1).unwrap_or(usual)]);
@@ -715,5 +716,8 @@ mod tests {
             ("new\n".into(), "a\nnew\n".into(), "a\r\nnew\r\n".into())
         );
         assert_eq!(add("\u{feff}a\nb\r\n\n"), "\u{feff}a\nb\r\n\nnew\n");
+
+        let replaced = Lines { list: vec!["a".into(), "new".into()] };
+        assert_eq!(replaced.text("a\r\nb\n"), "a\r\nnew\n");
     }
 }
