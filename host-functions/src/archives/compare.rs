@@ -238,7 +238,7 @@ fn reject_kind_mismatch(
     }
     let expected_kind = if wants_directory { "a directory" } else { "a file" };
     Err(HostCallError::WrongKind(format!(
-        "`{}` is {}, but the archive has {expected_kind} there",
+        "`{}` is {}, but the source has {expected_kind} there",
         directory.path(name),
         found.with_article()
     )))

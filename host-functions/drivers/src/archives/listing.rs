@@ -126,10 +126,10 @@ impl Listing {
                     ListedMember::HardLink { file: self.resolve_leading_link(file, false) }
                 }
                 None => {
-                    return Err(path_escape_error(
-                        name,
-                        "is a link to a member that is not unpacked",
-                    ));
+                    return Err(HostCallError::invalid(format!(
+                        "`{}` is a hard link to a member that `include` or `strip` leaves out",
+                        escape_bytes(own.as_bytes())
+                    )));
                 }
             },
             EntryKind::Special => {
@@ -153,7 +153,10 @@ impl Listing {
             )));
         }
         if self.members.is_empty() {
-            return Err(HostCallError::invalid("the archive has no members to unpack"));
+            let cause = if self.strip > 0 { "; check `strip`" } else { "" };
+            return Err(HostCallError::invalid(format!(
+                "the archive has no members to unpack{cause}"
+            )));
         }
         let parents = |name: &String| {
             name.match_indices('/').map(|(end, _)| name[..end].to_owned()).collect::<Vec<_>>()
