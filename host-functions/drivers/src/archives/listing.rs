@@ -136,6 +136,12 @@ impl Listing {
                 return Err(path_escape_error(name, "is a device, pipe or socket"));
             }
         };
+        // tar stores a file that it was given twice as a hard link to itself.
+        if matches!(&member, ListedMember::HardLink { file } if *file == own)
+            && self.members.contains_key(&own)
+        {
+            return Ok(None);
+        }
         self.insert(own.clone(), member.clone())?;
         Ok(Some((own, member)))
     }
