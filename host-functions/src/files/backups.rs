@@ -27,6 +27,7 @@ use super::attributes::set_attributes_on_fd;
 use super::copy::copy_file;
 use super::requests;
 use super::staged::Staged;
+use crate::log::Level;
 use crate::shared::context::HostContext;
 use crate::undo::Extent;
 
@@ -63,7 +64,24 @@ impl HostContext {
         }
         let count = self.authorize_backups(&staged.path, &resolved)?;
         finish_pending_backup(&resolved, count)?;
+        self.name_dropped_backup(&resolved, count)?;
         PendingBackup::new(resolved, count, observed).map(Some)
+    }
+
+    /// `cp --backup=numbered` uses the same names, so the oldest backup may not be that of a run.
+    fn name_dropped_backup(
+        &mut self,
+        resolved: &ResolvedPath,
+        count: u32,
+    ) -> Result<(), HostCallError> {
+        for number in 1..=count {
+            if resolved.stat_name(&backup_name(&resolved.name, number))?.is_none() {
+                return Ok(());
+            }
+        }
+        let path = &resolved.display_path;
+        self.log.add(Level::Info, &format!("the oldest backup is dropped: `{path}.~{count}~`"));
+        Ok(())
     }
 
     fn may_hold_secret(&mut self, resolved: &ResolvedPath, stat: &Stat) -> bool {
@@ -85,6 +103,7 @@ impl HostContext {
         }
         let count = self.authorize_backups(path, resolved)?;
         finish_pending_backup(resolved, count)?;
+        self.name_dropped_backup(resolved, count)?;
         let parent = resolved.parent.clone();
         let second = ResolvedPath {
             parent,

@@ -11,8 +11,8 @@ echo program > /srv/first; ln /srv/first /srv/second
 settles file 'path = "/srv/second"; ensure = "symlink"; target = "first"; force = true'
 grep program /srv/second
 
-## a backup of `cp` is named before newer backups replace it
+## a backup of `cp` is named when a newer backup replaces it
 echo first > /srv/copied; echo second > next; cp --backup=numbered next /srv/copied
 declare file 'path = "/srv/copied"; content = "third"; backup = 1'
-exits 2 plan; says 'copied.~1~` exists'; exits 2 apply
-settles file 'path = "/srv/copied"; content = "fourth"; backup = 1'
+exits 2 apply; says 'copied.~1~'
+runtime undo; grep first /srv/copied.~1~

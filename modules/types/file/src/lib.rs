@@ -110,26 +110,6 @@ pub struct CheckedState {
     desired: Desired,
 }
 
-/// `cp --backup=numbered` uses the same names, and no run can tell its files from those of earlier runs.
-fn warn_of_earlier_backups(desired: &Desired, path: &str, context: &Context) -> NodeResult<()> {
-    if desired.backup == 0 {
-        return Ok(());
-    }
-
-    let prior = context.prior.as_ref();
-    let last = prior.and_then(|prior| runtime_sdk::json::parse::<Desired>(&prior.inputs).ok());
-    let known = last.filter(|last| last.path == desired.path).map_or(0, |last| last.backup);
-    for number in known + 1..=desired.backup {
-        let backup = format!("{path}.~{number}~");
-        if text_files::text_file::observe(&backup)?.is_some() {
-            runtime_sdk::log::warning(&format!(
-                "`{backup}` exists, and newer backups replace it; to keep it, give it another name"
-            ));
-        }
-    }
-    Ok(())
-}
-
 impl StateType for File {
     type State = CheckedState;
 
@@ -142,7 +122,6 @@ impl StateType for File {
         }
         let state = state::read(&desired)?;
         concrete::drop_inherited_set_id(&mut desired, &state);
-        warn_of_earlier_backups(&desired, state.at.as_deref().unwrap_or(&desired.path), context)?;
         let is_managed = state.object.is_some() || !desired.if_exists;
         let mut answers =
             if is_managed { reader::query(&desired)? } else { reader::ReaderAnswers::default() };
