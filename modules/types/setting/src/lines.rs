@@ -555,7 +555,7 @@ mod tests {
                 Ini,
                 json!({ "a": { "b": 2 } }),
                 "\u{feff}[a] # ours\r\nb=1 # why\nc=1",
-                "\u{feff}[a] # ours\r\nb=2 # why\r\nc=1",
+                "\u{feff}[a] # ours\r\nb=2 # why\nc=1",
             ),
             (
                 Ini,
