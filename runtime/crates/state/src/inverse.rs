@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 use runtime_model::ids::{ResourceId, RunId};
 
 use super::error::StoreError;
+use super::later_records::{self, UndoneRun};
 use super::store::Store;
 
 /// Tables with rows of resources: name, primary key, and the other columns.
-const TABLES: [Table; 3] = [
+pub(crate) const TABLES: [Table; 3] = [
     ("claims", &["domain", "key", "qualifier", "owner", "resource"], &[]),
     ("declared", &["owner", "resource"], &["attributes"]),
     (
@@ -87,6 +88,52 @@ fn triggers(run: &RunId) -> String {
     format!("PRAGMA recursive_triggers = ON; {}", TABLES.map(of_table).concat())
 }
 
+fn run_statements(
+    connection: &rusqlite::Connection,
+    UndoneRun { run, left, .. }: &UndoneRun<'_>,
+) -> rusqlite::Result<()> {
+    // A later run without changes may have renamed a resource. Its rows first get the address
+    // that the statements name.
+    let renamed = "SELECT owner, resource, former.value FROM recorded, json_each(removal, '$.former_addresses') AS former \
+                       WHERE former.value IN (SELECT resource FROM inverse WHERE run = ?1) \
+                       AND resource NOT IN (SELECT resource FROM inverse WHERE run = ?1) \
+                       AND (owner, former.value) NOT IN (SELECT owner, resource FROM recorded)";
+    let restore_addresses = || -> rusqlite::Result<()> {
+        let mut query = connection.prepare(renamed)?;
+        let rows =
+            query.query_map([run.as_str()], |row| Ok([row.get(0)?, row.get(1)?, row.get(2)?]))?;
+        for values in rows.collect::<rusqlite::Result<Vec<[String; 3]>>>()? {
+            for (table, ..) in TABLES {
+                connection.execute(
+                        &format!("UPDATE OR IGNORE {table} SET resource = ?3 WHERE owner = ?1 AND resource = ?2"),
+                        values.clone(),
+                    )?;
+            }
+        }
+        Ok(())
+    };
+    restore_addresses()?;
+    // Such a run may also have taken an object over under a new address. The undo changes that object, which is no drift.
+    let taken_over = "UPDATE recorded SET observed = NULL \
+                          WHERE run IN (SELECT run FROM runs WHERE sequence > (SELECT sequence FROM runs WHERE run = ?1)) \
+                          AND resource NOT IN (SELECT resource FROM inverse WHERE run = ?1) \
+                          AND EXISTS (SELECT 1 FROM claims, inverse WHERE inverse.run = ?1 AND instr(statement, quote(key)) \
+                          AND (claims.owner, claims.resource) = (recorded.owner, recorded.resource))";
+    connection.execute(taken_over, [run.as_str()])?;
+    let read = || {
+        let mut query = connection.prepare(
+            "SELECT resource, statement FROM inverse WHERE run = ?1 ORDER BY sequence DESC",
+        )?;
+        query
+            .query_map([run.as_str()], |row| Ok((row.get(0)?, row.get(1)?)))?
+            .collect::<rusqlite::Result<Vec<(String, String)>>>()
+    };
+    for (_, statement) in read()?.iter().filter(|(resource, _)| !left.contains(resource)) {
+        connection.execute(statement, [])?;
+    }
+    Ok(())
+}
+
 impl Store {
     /// Notes from now on how to roll back each change of records and claims, as part of `run`.
     pub fn record_inverse(&mut self, run: &RunId) -> Result<(), StoreError> {
@@ -96,59 +143,12 @@ impl Store {
             .map_err(self.view().failed("record the earlier records"))
     }
 
-    /// Gives each resource the records and claims that it had before `run`, except the
-    /// `excluded_resources`.
-    pub fn apply_inverse(
-        &mut self,
-        run: &RunId,
-        excluded_resources: &BTreeSet<String>,
-    ) -> Result<(), StoreError> {
-        let failed =
-            super::error::database(self.view().path.clone(), "restore the earlier records");
+    /// Gives each resource the records and claims that it had before the undone run, unless a later run knows better.
+    pub fn apply_inverse(&mut self, undone: &UndoneRun<'_>) -> Result<(), StoreError> {
         let batch = self.batch()?;
-        // A later run without changes may have renamed a resource. Its rows first get the address
-        // that the statements name.
-        let renamed = "SELECT owner, resource, former.value FROM recorded, json_each(removal, '$.former_addresses') AS former \
-                       WHERE former.value IN (SELECT resource FROM inverse WHERE run = ?1) \
-                       AND resource NOT IN (SELECT resource FROM inverse WHERE run = ?1) \
-                       AND (owner, former.value) NOT IN (SELECT owner, resource FROM recorded)";
-        let restore_addresses = || {
-            let mut query = batch.connection().prepare(renamed)?;
-            let rows = query
-                .query_map([run.as_str()], |row| Ok([row.get(0)?, row.get(1)?, row.get(2)?]))?;
-            for values in rows.collect::<rusqlite::Result<Vec<[String; 3]>>>()? {
-                for (table, ..) in TABLES {
-                    batch.connection().execute(
-                        &format!("UPDATE OR IGNORE {table} SET resource = ?3 WHERE owner = ?1 AND resource = ?2"),
-                        values.clone(),
-                    )?;
-                }
-            }
-            Ok(())
-        };
-        restore_addresses().map_err(&failed)?;
-        // Such a run may also have taken an object over under a new address. The undo changes that object, which is no drift.
-        let taken_over = "UPDATE recorded SET observed = NULL \
-                          WHERE run IN (SELECT run FROM runs WHERE sequence > (SELECT sequence FROM runs WHERE run = ?1)) \
-                          AND resource NOT IN (SELECT resource FROM inverse WHERE run = ?1) \
-                          AND EXISTS (SELECT 1 FROM claims, inverse WHERE inverse.run = ?1 AND instr(statement, quote(key)) \
-                          AND (claims.owner, claims.resource) = (recorded.owner, recorded.resource))";
-        batch.connection().execute(taken_over, [run.as_str()]).map_err(&failed)?;
-        let read = || {
-            let mut query = batch.connection().prepare(
-                "SELECT resource, statement FROM inverse WHERE run = ?1 ORDER BY sequence DESC",
-            )?;
-            query
-                .query_map([run.as_str()], |row| Ok((row.get(0)?, row.get(1)?)))?
-                .collect::<rusqlite::Result<Vec<(String, String)>>>()
-        };
-        for (_, statement) in read()
-            .map_err(&failed)?
-            .iter()
-            .filter(|(resource, _)| !excluded_resources.contains(resource))
-        {
-            batch.connection().execute(statement, []).map_err(&failed)?;
-        }
+        let connection = batch.connection();
+        later_records::keep_around(connection, undone, || run_statements(connection, undone))
+            .map_err(batch.failed("restore the earlier records"))?;
         batch.commit()
     }
 

@@ -32,6 +32,7 @@ mod fingerprint_key;
 mod intents;
 mod inverse;
 pub mod journal;
+mod later_records;
 /// Lock of a run, which ends with its process.
 #[allow(clippy::disallowed_methods, reason = "reads the kernel's list of locks")]
 mod lock;
@@ -68,6 +69,7 @@ pub use database::{CheckedPages, check_format};
 pub use disown::{ClaimHolding, DisownResult, Disowning, HeldClaim};
 pub use error::StoreError;
 pub use intents::{OpenIntent, OpenWork};
+pub use later_records::UndoneRun;
 pub use origin::{StateOrigin, machine};
 pub use recorded::DroppedPart;
 pub use runs::{MAX_STORED_RUNS, Receipt, RunEnding, RunKind, RunRecord, RunStart};

@@ -36,7 +36,7 @@ use runtime_model::status::Rollback;
 use runtime_model::undo_limits::UndoLimits;
 use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
 use runtime_state::{
-    FingerprintKey, HeldClaim, MAX_STORED_RUNS, RunKind, StateView, Store, StoreError,
+    FingerprintKey, HeldClaim, MAX_STORED_RUNS, RunKind, StateView, Store, StoreError, UndoneRun,
 };
 
 use self::policy::TodaysPolicy;
@@ -365,10 +365,27 @@ impl Work for Undoing<'_> {
                 .note_refresh_of_undo(owner, &step.resource, step.has_failed())
                 .map_err(unfinished)?;
         }
+        let disowned =
+            store.view().disowned_claims(Some(owner), Some(target)).map_err(unfinished)?;
+        let builtins = session.context.engine.builtins();
+        let undone = UndoneRun {
+            run: target,
+            owner,
+            left,
+            changed_resources: restored
+                .iter()
+                .filter(|resource| undo.declared_states(resource).is_empty())
+                .map(ToString::to_string)
+                .collect(),
+            changed_objects: changed_objects(&undo),
+            disowned: disowned.into_iter().map(|held| held.claim).collect(),
+            builtin_types: builtins.iter().map(|builtin| builtin.name).collect(),
+        };
         store
             .record_inverse(&logged_run)
-            .and_then(|()| store.apply_inverse(target, &left))
+            .and_then(|()| store.apply_inverse(&undone))
             .map_err(unfinished)?;
+        let left = undone.left;
 
         // An object that the undo has created again has a new id. The next run must not take it for a stranger's.
         let undone = || restored.iter().filter(|resource| !left.contains(**resource));
@@ -415,6 +432,17 @@ impl Work for Undoing<'_> {
         }
         Ok(report)
     }
+}
+
+/// Returns the domain and key of each claim on an object that the undo has changed.
+fn changed_objects(undo: &Undo) -> BTreeSet<(String, String)> {
+    let mut claims = BTreeSet::new();
+    for step in undo.steps.iter().filter(|step| step.is_change()) {
+        claims.extend(step.claim.clone().map(|(domain, key)| (domain.to_owned(), key)));
+        let states = undo.declared_states(&step.resource);
+        claims.extend(states.iter().flat_map(|state| state.claims.clone()));
+    }
+    claims
 }
 
 const AFTER_CANCELLATION: &str = "remove the cause, and run `runtime undo` again";
