@@ -71,6 +71,18 @@ impl Description {
             || self.attributes_of(Some(CONFIGURATION_BLOCK)).iter().any(is_identity)
     }
 
+    /// Returns true if two states differ in an identity attribute of the block `configuration`, such as the server, and no
+    /// rule moves the object there.
+    pub fn has_other_place(&self, last: &Json, desired: &Json) -> bool {
+        self.attributes_of(Some(CONFIGURATION_BLOCK)).iter().any(
+            |Attribute { name, identity, .. }| {
+                let is_place = self.server.as_deref() == Some(name)
+                    || (*identity && !self.selectors.configuration.contains(name));
+                is_place && last[CONFIGURATION_BLOCK][name] != desired[CONFIGURATION_BLOCK][name]
+            },
+        )
+    }
+
     /// Returns true if an attribute has this role.
     pub fn has_role(&self, role: Role) -> bool {
         self.attributes.iter().any(|attribute| attribute.role == Some(role))

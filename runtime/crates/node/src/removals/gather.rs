@@ -322,7 +322,7 @@ impl<'r> Survey<'r> {
             };
             let edits_same_file =
                 may_take_over(self.admitted, resource, object.id, object.claims) && is_new();
-            let is_conditional_successor = resource.control.is_some()
+            let protects_old_object = (resource.control.is_some() || resource.forbids_replacement)
                 && object.may_be_login()
                 && object.recorded.removal.successor.as_ref() == Some(&resource.id);
 
@@ -331,7 +331,7 @@ impl<'r> Survey<'r> {
                 Some(access) => edits_same_file && super::access::is_repeated(access, resource),
                 None => {
                     edits_same_file
-                        || is_conditional_successor
+                        || protects_old_object
                         || self.is_new_and_skipped(resource, object)
                         || (is_respelled(resource, object.claims)
                             && self.has_same_id(object, resource) != Some(false))

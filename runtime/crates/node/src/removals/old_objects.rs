@@ -102,7 +102,7 @@ fn address_of_left_object(
     // A resource that may be skipped, or may not be replaced, must not lose its object. A login is stuck instead.
     let may_be_login =
         held.domain == Domain::User.as_str() || own[id].iter().any(Claim::is_in_own_domain);
-    if (resource.control.is_some() && !may_be_login) || resource.forbids_replacement {
+    if (resource.control.is_some() || resource.forbids_replacement) && !may_be_login {
         return None;
     }
 
@@ -241,6 +241,11 @@ pub(crate) fn renames_left_to_rules(
             .state
             .desired()
             .map_or_else(|| with_literals(last.clone(), &resource.state), CanonicalJson::json);
+        // The turn of such a resource does not see its record, so no rule would delete the old object.
+        if module.description().has_other_place(&last, &desired) {
+            continue;
+        }
+
         let is_respelled = module
             .description()
             .naming_attributes()

@@ -47,23 +47,14 @@ pub(super) fn other_object_reason(selectors: &Selectors) -> String {
     format!("another object has the same name{}", proof.unwrap_or_default())
 }
 
-/// Returns true if an identity attribute of the block `configuration`, such as the server, differs from the record, and no rule moves the object.
+/// Returns true if the record is of another place, such as another server.
 /// The record then says nothing about the object of today, and the secrets of today must not reach the old server.
 pub(super) fn is_at_other_place(resolved: &ResolvedResource, recorded: &ResourceRecord) -> bool {
     let description = resolved.module().description();
-    let mut places =
-        description.attributes_of(Some(CONFIGURATION_BLOCK)).iter().filter(|attribute| {
-            let name = &attribute.name;
-            description.server.as_deref() == Some(name)
-                || (attribute.identity && !description.selectors.configuration.contains(name))
-        });
-    places.any(|Attribute { name, .. }| {
-        let last = DesiredState::read(recorded.inputs.json(), description.has_providers);
-        let desired = resolved.desired.json();
-        last.is_ok_and(|last| {
-            last.desired[CONFIGURATION_BLOCK][name] != desired[CONFIGURATION_BLOCK][name]
-        })
-    })
+    let is_other =
+        |last: DesiredState| description.has_other_place(&last.desired, &resolved.desired.json());
+    description.block(CONFIGURATION_BLOCK).is_some()
+        && DesiredState::read(recorded.inputs.json(), description.has_providers).is_ok_and(is_other)
 }
 
 impl ResourceTurn<'_> {
