@@ -83,7 +83,9 @@ impl wit::Host for HostContext {
         let agent = self.http_agent(&access, "change", &request)?;
         self.record_action(UndoAction::has_sent(&access.subject))?;
         self.mark_change();
-        self.exchange(&agent, &request)
+        let response = self.exchange(&agent, &request)?;
+        self.refused_requests += u64::from((400..500).contains(&response.status));
+        Ok(response)
     }
 }
 

@@ -82,6 +82,8 @@ pub struct HostContext {
     pub missing_answer: Option<crate::processes::MissingAnswer>,
     /// Set if a program has found nothing, after it has tried a file that the sandbox hides.
     pub doubtful_absence: Option<String>,
+    /// Number of the changes that were requests, and that their server has refused with a status of 4xx.
+    pub(crate) refused_requests: u64,
     /// Reason why the resource could do only a part of its work. The run reports it as stuck.
     pub shortfall: Option<String>,
     /// The asset that `copies.open-source` has made.
@@ -162,6 +164,7 @@ impl HostContext {
             exposed_secret: None,
             missing_answer: None,
             doubtful_absence: None,
+            refused_requests: 0,
             shortfall: None,
             node_source: None,
             adds_secret: false,
@@ -368,6 +371,12 @@ impl HostContext {
     /// have changed.
     pub fn may_have_changed(&self) -> bool {
         self.may_have_changed
+    }
+
+    /// Returns true if all changes were requests that their server has refused. After any other answer, or none, a server
+    /// may still be at work.
+    pub fn has_only_refused_requests(&self) -> bool {
+        self.refused_requests > 0 && self.refused_requests == self.changes
     }
 
     pub(crate) fn mark_change(&mut self) {

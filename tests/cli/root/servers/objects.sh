@@ -75,8 +75,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         print(self.headers["Authorization"], flush=True)
         path = pathlib.Path(port + self.path)
-        if self.command != "GET" and subprocess.run(["sh", "hook", self.command + self.path]).returncode:
-            return self.send_error(503)
+        if self.command != "GET" and (code := subprocess.run(["sh", "hook", self.command + self.path]).returncode):
+            return self.send_error(422 if code == 4 else 503)
         quote = pathlib.Path("quote")
         if quote.exists():
             head, _, tail = str(self.headers).partition("token-30")
@@ -254,7 +254,25 @@ scenario() {
     begin; site 'a a one 3001'; kill_at PUT/a; exits 137 apply
     site; exits 3 apply
     begin; site 'a a one 3001'; echo false > hook; exits 1 apply
+    site; exits 3 apply
+
+    : A creation that the server has refused leaves nothing to remove.
+    begin; site 'a a one 3001'; echo exit 4 > hook; exits 1 apply
     site; exits 0 apply
+
+    : A new server together with a new name does not hide the old object.
+    begin; site 'a a one 3001' 'k k one 3001'; exits 0 apply
+    site 'a b one 3002' 'k k one 3001'; exits 0 apply; [ ! -e 3001/a ]
+
+    : An undo neither takes a disowned object back, nor forgets one that a later run has renamed.
+    begin; site 'a a one 3001' 'k k one 3001'; exits 0 apply
+    site 'b a one 3001' 'k k two 3001'; exits 0 apply
+    runtime disown site 'object/name:["http://127.0.0.1:3001","a"]' --state-dir state
+    exits 0 undo; site 'k k one 3001'; exits 0 apply; holds a 'one -'
+    begin; site 'p a one 3001'; exits 0 apply
+    site 'p a one 3001' 'q b one 3001'; exits 0 apply
+    site 'q a one 3001' 'r b one 3001'; exits 0 apply
+    exits 0 undo; site 'k k one 3001'; exits 0 apply; [ ! -e 3001/a ]
 
     : No deletion believes new credentials that miss the object.
     for next in 'b b one 3001' 'a c one 3001'; do

@@ -67,7 +67,10 @@ impl ResourceTurn<'_> {
                 let was_denied = attempt.host().denied_change().is_some();
                 let has_changed_nothing = verdict.failure.effect == EffectClass::BeforeChange;
                 let conclusion = self.settle_failed_change(token, verdict).await?;
-                if is_recorded_early && (has_changed_nothing || self.is_still_missing().await) {
+                let was_refused = attempt.host().has_only_refused_requests();
+                if is_recorded_early
+                    && (has_changed_nothing || (was_refused && self.is_still_missing().await))
+                {
                     self.run.journal().forget(&self.run.owner, self.resolved.id())?;
                 }
                 Conclusion { has_obstacle: conclusion.has_obstacle && !was_denied, ..conclusion }
