@@ -31,3 +31,6 @@ exits 1 apply; test ! -s /home/rotated/.ssh/authorized_keys
 useradd -m -p '*' lax; chmod o+w /home/lax; mkdir -p /etc/ssh; cp -a /etc/ssh /root/ssh-before; echo 'StrictModes no' > /etc/ssh/sshd_config
 declare ssh_key 'user = "lax"; keys = ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFNEYEOsG6+Zn4Ehrlic482tiqLeHMA2+Bf+Ek1HcdvQ a"]'
 exits 2 apply; rm -r /etc/ssh; mv /root/ssh-before /etc/ssh; grep AAAA /home/lax/.ssh/authorized_keys
+
+## a password in place of its hash is not printed
+declare user 'name = "plain"; password_hash = "Hunter2Hunter2"'; exits 65 apply; not grep Hunter2 output

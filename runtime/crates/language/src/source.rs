@@ -73,6 +73,22 @@ impl SourceText {
         }
     }
 
+    /// Hides the text at `span`, if that starts with a quote. A reference, such as `var.password`, holds no value.
+    pub fn hide_quoted(&self, span: &SourceSpan) {
+        let line = self.line(span.line);
+        let start =
+            self.lines.get(span.line.saturating_sub(1) as usize).copied().unwrap_or_default();
+        let offset = |column: u32| {
+            line.char_indices()
+                .nth(column.saturating_sub(1) as usize)
+                .map_or(line.len(), |(at, _)| at)
+        };
+        let range = offset(span.column)..offset(span.column + span.length);
+        if line[range.clone()].starts_with('"') {
+            self.hide(start + range.start..start + range.end);
+        }
+    }
+
     /// Returns a line with hidden characters replaced. The number of characters stays the same.
     pub fn masked_line(&self, number: u32) -> String {
         let line = self.line(number);

@@ -114,6 +114,9 @@ impl DeclaredAttributes {
         let mut marks = value.marks();
         if attribute.sensitive {
             marks.join(&Marks::sensitive());
+            if let Some(source) = compiler.evaluation.manifest().sources.get(&span.file) {
+                source.hide_quoted(&span);
+            }
         }
         self.record_origins(&marks, name);
         // A module decides on texts, alone or in an object. It gets only their slots.
