@@ -1,8 +1,8 @@
-site='name = "site"; url = "http://user:password@127.0.0.1:1"'
+site='name = "site"; url = "http://127.0.0.1:1"'
 list=/etc/apt/sources.list.d/site.sources
 
 ## a private list stays private, and a pin by hand stays
-printf 'Types: deb\nURIs: http://user:password@127.0.0.1:2\nSuites: ./\n' > $list; chmod 600 $list
+printf 'Types: deb\nURIs: http://127.0.0.1:2\nSuites: ./\n' > $list; chmod 600 $list
 printf 'Package: tool\nPin: version 1\nPin-Priority: 1001\n' > /etc/apt/preferences.d/site
 declare repository "$site"; exits 2 apply; exits 0 apply; test "$(stat -c %a $list)" = 600
 declare repository "$site; priority = 600"; exits 1 apply; says 'other pins'
@@ -18,7 +18,7 @@ test ! -e /etc/apt/keyrings/site.asc
 declare repository 'name = "team"; url = "ppa:team/tools"'; exits 65 apply; says launchpadcontent
 
 ## the pin of an address with a login names its host
-declare repository 'name = "login"; url = "http://user:password@127.0.0.2:1"; priority = 600'; exits 2 apply
+declare repository 'name = "login"; url = "http://127.0.0.2:1"; priority = 600'; exits 2 apply
 grep -x 'Pin: origin "127.0.0.2"' /etc/apt/preferences.d/login
 declare repository 'name = "login"; ensure = "absent"'; exits 2 apply
 
@@ -38,3 +38,6 @@ other='path = "/srv/other"; content = ""'
 declare file "$other" repository 'name = "vendor"; url = "http://127.0.0.4:1"; suites = ["next"]; components = ["main"]'; exits 2 apply
 declare file "$other"; exits 2 apply --allow-removals
 test ! -e /etc/apt/sources.list.d/vendor.sources; rm /etc/apt/sources.list.d/vendor.list
+
+## a login in the address
+declare repository 'name = "paid"; url = "https://ann:secret@example.org/debian"'; exits 65 apply; says auth.conf.d

@@ -471,6 +471,16 @@ impl Definition for Repository {
                 .into());
         }
 
+        let authority =
+            desired.url.as_ref().and_then(|url| url.0.split_once("://")?.1.split('/').next());
+        if authority.is_some_and(|authority| authority.contains('@')) {
+            let message =
+                "`url` has a login, which plans would show and all users of the server could read";
+            let hint = "for apt, write the login to `/etc/apt/auth.conf.d`, with a `file` whose content is sensitive; \
+                        for other managers, declare the whole repository with such a `file`";
+            return Err(Diagnostic::at("url", message).hint(hint).into());
+        }
+
         match key {
             Some(key) => Compiled::new(desired).source_file(KEY_SLOT, key, checksum),
             None if checksum.is_some() => {
