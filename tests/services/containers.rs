@@ -299,6 +299,13 @@ fn compose_takes_over_project_that_somebody_has_started() {
     undo(&node);
     assert_eq!(state().0, "0\n");
 
+    // A dry run of Compose does not show that a service has too many containers.
+    let pair = resource("compose", "pair", r#"name = "pair"; path = "/srv/pair/compose.yaml""#);
+    node.machine.write("/srv/pair/compose.yaml", "services: { web: { image: web } }");
+    shell("cd /srv/pair; docker compose up -d --scale web=2");
+    assert_contains(&node.manifest("plan", &pair), "too many containers");
+    shell("docker compose -p pair kill; docker compose -p pair down");
+
     // Whoever can change one of these files can become root.
     shell("useradd eve; cd /srv/app; mkdir more; touch .env more/env; printf -- '---\ninclude: [more/a.yaml]' >> compose.yaml
     echo 'services: { a: { image: web, env_file: env } }' > more/a.yaml");

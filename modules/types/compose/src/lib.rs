@@ -407,6 +407,14 @@ impl Project {
             pending.insert(format!("{} has no service", orphan.name));
             replaced.insert(&orphan.name);
         }
+        // A dry run does not report that it would scale a service down.
+        for (name, service) in model.services.as_object().into_iter().flatten() {
+            let wanted = service["scale"].as_u64().or(service["deploy"]["replicas"].as_u64());
+            let found = members.iter().filter(|member| member.service == *name).count();
+            if found as u64 > wanted.unwrap_or(1) {
+                pending.insert(format!("{name} has too many containers: {found}"));
+            }
+        }
         Self::report_unsaved_data(members, model, &replaced);
         if !pending.is_empty() {
             model.warn_of_new_ports(&self.name)?;
