@@ -43,6 +43,7 @@ fn files_and_accounts() {
         "permissions",
         "repository",
         "service",
+        "sysctl",
         "user",
         "upgrade",
     ];

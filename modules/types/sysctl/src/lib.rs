@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use runtime_sdk::files::Kind;
+use runtime_sdk::node::unchanged;
 use runtime_sdk::unstable::kernel;
 use runtime_sdk::{
     Action, AttributeType, Capability, Change, Compiled, Context, Definition, DefinitionResult,
@@ -171,6 +173,17 @@ fn path(FileName(name): &FileName) -> String {
     format!("/etc/sysctl.d/{name}.conf")
 }
 
+/// The system takes each name from the first directory that has it.
+fn warn_of_hidden_file(FileName(name): &FileName) -> NodeResult<()> {
+    let packaged = format!("/usr/lib/sysctl.d/{name}.conf");
+    if text_file::observe(&packaged)?.is_some() {
+        runtime_sdk::log::warning(&format!(
+            "the new file hides all values of `{packaged}`; to keep them, choose another `name`"
+        ));
+    }
+    Ok(())
+}
+
 /// Returns the footprint. A removal leaves the parameters to others.
 fn footprint(name: &FileName, values: &Values, ensure: Presence) -> Footprint {
     let parameters =
@@ -299,7 +312,17 @@ impl StateType for Sysctl {
 
     fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         let path = path(&desired.name);
-        let mode = text_file::observe(&path)?.map_or(0o644, |found| found.mode);
+        let found = text_file::observe(&path)?;
+        match &found {
+            Some(found) if found.kind == Kind::Symlink => {
+                let error = Diagnostic::at("name", format!("`{path}` is a symbolic link"));
+                return Err(unchanged(error.hint("choose another `name`, such as `99-zz-local`")));
+            }
+            None if desired.ensure == Presence::Present => warn_of_hidden_file(&desired.name)?,
+            _ => {}
+        }
+
+        let mode = found.map_or(0o644, |found| found.mode);
         let text =
             TextFile { path: &path, create: true, validate: None }.read()?.unwrap_or_default();
         let text = desired.edit(&text, context.last_desired().as_ref());
