@@ -48,3 +48,8 @@ runtime undo; not findmnt /srv/view; test -e /run/source/file
 mkdir /srv/tools; bind='path = "/srv/runnable"; device = "/srv/tools"; fstype = "none"'
 settles mount "$bind; options = [\"bind\", \"noexec\", \"nosuid\"]"
 settles mount "$bind; options = [\"bind\", \"nosuid\"]"; not has noexec /srv/runnable; has nosuid /srv/runnable
+
+## a new parent comes before the entry of its child
+echo 'tmpfs /srv/outer-mount/inner tmpfs defaults 0 0' >> /etc/fstab
+settles mount 'path = "/srv/outer-mount"; device = "tmpfs"; fstype = "tmpfs"'
+test "$(findmnt -sno TARGET | grep outer-mount | xargs)" = '/srv/outer-mount /srv/outer-mount/inner'

@@ -377,7 +377,15 @@ impl Desired {
             return lines.text(text);
         };
         let Some(at) = lines.list.iter().position(|line| self.is_own_entry(line)) else {
-            lines.list.push(entry.fields(&self.path, "0").join(" "));
+            // `mount -a` goes through the table in order, so a later parent would hide its children.
+            let beneath = format!("{}/", self.path);
+            let is_child =
+                |line: &String| mount_point(line).is_some_and(|path| path.starts_with(&beneath));
+            let place =
+                lines.list.iter().position(is_child).map(|child| lines.outside_blocks(child));
+            lines
+                .list
+                .insert(place.unwrap_or(lines.list.len()), entry.fields(&self.path, "0").join(" "));
             return lines.text(text);
         };
         let dump =
