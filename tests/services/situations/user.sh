@@ -34,3 +34,7 @@ exits 2 apply; rm -r /etc/ssh; mv /root/ssh-before /etc/ssh; grep AAAA /home/lax
 
 ## a password in place of its hash is not printed
 declare user 'name = "plain"; password_hash = "Hunter2Hunter2"'; exits 65 apply; not grep Hunter2 output
+
+## an exact membership keeps the listing in the primary group
+groupadd crew; useradd -g crew -G crew,adm listed
+declare user 'name = "listed"; group = "crew"; groups = ["adm", "crew"]; membership = "exact"'; exits 0 apply

@@ -197,8 +197,13 @@ pub fn membership(desired: &Desired, found: Option<&ObservedUser>) -> (Vec<Strin
     let is_in = |group: &String| local.contains(group) || directory.contains(group);
     let join =
         declared.iter().map(|group| &group.0).filter(|group| !is_in(group)).cloned().collect();
+    // `groups` never has the primary group, in which the user may be listed too.
+    let primary = found
+        .filter(|found| desired.group.as_ref().is_some_and(|group| found.has_primary_group(group)))
+        .and_then(|found| found.group.as_ref());
     let is_left = |group: &&String| {
         desired.membership == Membership::Exact
+            && primary != Some(*group)
             && !declared.iter().any(|declared| declared.0 == **group)
     };
     (join, local.iter().filter(is_left).cloned().collect())
