@@ -38,3 +38,6 @@ declare user 'name = "plain"; password_hash = "Hunter2Hunter2"'; exits 65 apply;
 ## an exact membership keeps the listing in the primary group
 groupadd crew; useradd -g crew -G crew,adm listed
 declare user 'name = "listed"; group = "crew"; groups = ["adm", "crew"]; membership = "exact"'; exits 0 apply
+
+## a home with a slash at its end
+useradd -m -d /home/slashed/ slashed; declare user 'name = "slashed"; home = "/home/slashed"'; exits 0 apply

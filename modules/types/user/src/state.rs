@@ -100,7 +100,12 @@ impl From<accounts::User> for ObservedUser {
             groups,
             directory_groups,
             comment,
-            home,
+            // A declared path never ends in a slash.
+            home: home
+                .strip_suffix('/')
+                .filter(|path| !path.is_empty())
+                .unwrap_or(&home)
+                .to_owned(),
             shell,
             local,
         }
