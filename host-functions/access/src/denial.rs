@@ -212,6 +212,11 @@ pub struct Denial {
 impl Denial {
     /// Returns a text that shows the operator the policy rule to add, if a rule helps.
     pub fn hint(&self) -> Option<String> {
+        if let DenialRule::ObjectEffects { domain: Domain::Package, verb: "remove" } = self.rule {
+            return Some(
+                "if that package may go, declare it with `ensure = \"absent\"`".to_owned(),
+            );
+        }
         self.suggested_rule
             .as_ref()
             .map(|rule| format!("to allow this, add to the policy file:\n{rule}"))
