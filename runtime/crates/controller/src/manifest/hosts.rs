@@ -300,7 +300,14 @@ pub struct SelectorError {
 }
 
 /// Returns the known hosts with this name, or else those with this label. `*` matches any text in both.
+/// `a&b` finds the hosts that both `a` and `b` find.
 fn find<'h>(hosts: &'h [Host], selector: &str) -> Vec<&'h Host> {
+    if let Some((first, rest)) = selector.split_once('&') {
+        let others: BTreeSet<_> = find(hosts, rest).into_iter().map(|host| &host.name).collect();
+        let found = find(hosts, first).into_iter();
+        return found.filter(|host| others.contains(&host.name)).collect();
+    }
+
     let pattern = if selector.contains('*') { selector.parse::<NamePattern>().ok() } else { None };
     let matches = |name: &String| pattern.as_ref().is_some_and(|pattern| pattern.matches(name));
     let is_selected = |host: &&Host| {
@@ -383,8 +390,8 @@ impl Inventory {
     pub fn selector_error(&self, selector: &str) -> SelectorError {
         let names = self.hosts.iter().flat_map(|host| host.labels.iter().chain([&host.name]));
         let names: BTreeSet<_> = names.map(String::as_str).collect();
-        let with_commas =
-            selector.contains(":!").then(|| format!("write `{}`", selector.replace(':', ",")));
+        let with_commas = (selector.contains(":!") || selector.contains(":&"))
+            .then(|| format!("write `{}`", selector.replace(":&", "&").replace(':', ",")));
         SelectorError {
             message: format!("`{selector}` selects no host"),
             hint: with_commas
@@ -430,7 +437,9 @@ host "web2" { labels = ["web", "new"] }
         assert_eq!(selected(&["web2,w*1"]), ["web2", "admin@10.0.0.5"]);
         assert_eq!(selected(&["all,!new"]), ["admin@10.0.0.5"]);
         assert_eq!(selected(&["!web1"]), ["web2"]);
-        for selector in ["db*", "web,!web3", "web,!all", "web1,"] {
+        assert_eq!(selected(&["web&new"]), ["web2"]);
+        assert_eq!(selected(&["!web&new"]), ["admin@10.0.0.5"]);
+        for selector in ["web&old", "web&", "db*", "web,!web3", "web,!all", "web1,"] {
             assert!(hosts.select(&[selector.into()]).is_err(), "{selector}");
         }
         let other_login = hosts.select(&["deploy@10.0.0.5".into()]).unwrap();
