@@ -285,6 +285,30 @@ fn failed_first_host_stops_others() {
 }
 
 #[test]
+fn groups_change_in_their_order() {
+    let hosts = Hosts::new(&["web1", "db1"]);
+    let inventory = "group \"web\" { after = [\"db\"] }\nhost \"web1\" { labels = [\"web\"] }\nhost \"db1\" { labels = [\"db\"] }\n";
+    hosts.write("hosts.hcl", inventory);
+    let [(_, web), (_, db)] = &hosts.machines[..] else { unreachable!() };
+
+    db.shell("mkdir /srv/role");
+    let (code, failed) = hosts.run("apply", &["all"]);
+    assert!(code == Some(1) && failed.contains("it comes after db1"), "{failed}");
+    assert!(!web.has("/srv/role"));
+
+    db.shell("rmdir /srv/role");
+    let (code, applied) = hosts.run("apply", &["all"]);
+    assert_eq!(code, Some(0), "{applied}");
+    let changed =
+        |path: &str| [web, db].map(|machine| machine.shell(&format!("date -r {path} +%s%N")));
+    assert!(changed("/srv/role").is_sorted_by(|web, db| web > db));
+
+    let (code, undone) = hosts.typed("undo --yes --on all");
+    assert_eq!(code, Some(0), "{undone}");
+    assert!(changed("/srv").is_sorted());
+}
+
+#[test]
 fn broken_change_reaches_one_host_of_a_mixed_estate() {
     let hosts = Hosts::new(&["lb1", "web1", "web2"]);
     let known = r#"

@@ -523,7 +523,17 @@ impl<'a> EstateRun<'a> {
         Ok(())
     }
 
-    fn turn(&self, index: usize, run: &HostRun<'_>) -> Turn {
+    /// Returns the indices of the hosts that must succeed before `host` starts.
+    fn earlier_hosts(&self, host: &Host, planned: &[PlannedHost<'_>]) -> BTreeSet<usize> {
+        // `--only` names nothing on a host without an exit code.
+        let takes_part = |index: &usize| planned[*index].result.exit.is_some();
+        (0..self.hosts.len())
+            .filter(|index| host.waits_for(&self.hosts[*index]))
+            .filter(takes_part)
+            .collect()
+    }
+
+    fn turn(&self, index: usize, run: &HostRun<'_>, after: BTreeSet<usize>) -> Turn {
         let option = self.settings.options.batch;
         let of_block = run.bundle.batch;
         let batch = match option.into_iter().chain(of_block).min() {
@@ -532,7 +542,7 @@ impl<'a> EstateRun<'a> {
             None if self.settings.options.may_reboot => 1,
             None => DEFAULT_BATCH,
         };
-        Turn { index, change: run.change.clone(), batch }
+        Turn { index, change: run.change.clone(), batch, after }
     }
 
     /// Applies on the hosts that have planned, and replaces their results.
@@ -549,7 +559,13 @@ impl<'a> EstateRun<'a> {
             (run.open_steps.is_empty(), run.bundle.batch.is_none() || !run.change.is_empty())
         });
         put_weakest_first(&mut runs);
-        let turns: Vec<_> = runs.iter().map(|(index, run)| self.turn(*index, run)).collect();
+        runs.sort_by_key(|(_, run)| run.host.stage);
+        let earlier: Vec<_> =
+            self.hosts.iter().map(|host| self.earlier_hosts(host, planned)).collect();
+        let turns: Vec<_> = runs
+            .iter()
+            .map(|(index, run)| self.turn(*index, run, earlier[*index].clone()))
+            .collect();
         let failed = planned.iter().filter(|planned| {
             planned.run.is_none() && planned.result.outcome == HostOutcome::Failed
         });
@@ -593,15 +609,22 @@ impl<'a> EstateRun<'a> {
             })
         };
         estate.progress.show(("apply", total), self.output, work);
-        let reason = if estate.is_interrupted() { INTERRUPTED } else { "another host failed" };
-        let waiting =
-            planned.iter_mut().filter_map(|host| Some((host.run.take()?, &mut host.result)));
+
+        let reason = |after: &BTreeSet<usize>| match rollout.obstacle(after) {
+            _ if estate.is_interrupted() => INTERRUPTED.to_owned(),
+            Some(index) => format!("it comes after {}", self.hosts[index].name),
+            None => "another host failed".to_owned(),
+        };
+        let waiting = planned
+            .iter_mut()
+            .zip(&earlier)
+            .filter_map(|(host, after)| Some((host.run.take()?, &mut host.result, reason(after))));
         map_parallel(
             waiting.into_iter().collect::<Vec<_>>(),
             PARALLEL_HOSTS,
-            |(mut run, result)| {
+            |(mut run, result, reason)| {
                 let plan =
-                    std::mem::replace(result, HostResult::not_run(&run.host.name, reason)).report;
+                    std::mem::replace(result, HostResult::not_run(&run.host.name, &reason)).report;
                 if let Some(plan) = plan
                     && !estate.is_interrupted()
                 {

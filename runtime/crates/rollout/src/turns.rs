@@ -35,13 +35,15 @@ pub(crate) struct Turn {
     pub(crate) change: HostChange,
     /// Number of hosts that may run while this one does, with itself.
     pub(crate) batch: usize,
+    /// Indices of the hosts that must have succeeded first.
+    pub(crate) after: BTreeSet<usize>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TurnEnd {
     Succeeded,
     Failed,
-    /// It was lost before its change, so it proves nothing and stops nobody.
+    /// It was lost before its change, so it proves nothing, and stops only the hosts that come after it.
     Unreachable,
 }
 
@@ -51,6 +53,7 @@ pub(crate) struct Rollout {
     running: BTreeMap<usize, Turn>,
     /// Changes that have succeeded on a host.
     proven: BTreeSet<HostChange>,
+    succeeded: BTreeSet<usize>,
     /// Number of further hosts that may fail. `None` once the rollout has stopped.
     tolerance: Option<usize>,
 }
@@ -58,8 +61,14 @@ pub(crate) struct Rollout {
 impl Rollout {
     /// `failed` hosts have failed before the start.
     pub(crate) fn new(turns: Vec<Turn>, max_failed: usize, failed: usize) -> Self {
-        let (running, proven) = Default::default();
-        Self { waiting: turns.into(), running, proven, tolerance: max_failed.checked_sub(failed) }
+        let (running, proven, succeeded) = Default::default();
+        let tolerance = max_failed.checked_sub(failed);
+        Self { waiting: turns.into(), running, proven, succeeded, tolerance }
+    }
+
+    /// Returns a host in `after` that has not succeeded, and does not run.
+    pub(crate) fn obstacle(&self, after: &BTreeSet<usize>) -> Option<usize> {
+        after.difference(&self.succeeded).find(|index| !self.running.contains_key(index)).copied()
     }
 
     fn is_trial(&self, turn: &Turn) -> bool {
@@ -68,8 +77,15 @@ impl Rollout {
 
     /// Returns the index of a host that starts now.
     pub(crate) fn start(&mut self) -> Option<usize> {
-        let next = self.waiting.front()?;
         self.tolerance?;
+        while self.obstacle(&self.waiting.front()?.after).is_some() {
+            self.waiting.pop_front();
+        }
+
+        let next = self.waiting.front()?;
+        if !next.after.is_subset(&self.succeeded) {
+            return None;
+        }
         let limit = |turn: &Turn| if self.is_trial(turn) { 1 } else { turn.batch };
         if self.running.values().chain([next]).any(|turn| limit(turn) <= self.running.len()) {
             return None;
@@ -83,7 +99,10 @@ impl Rollout {
     pub(crate) fn end(&mut self, index: usize, end: TurnEnd) {
         let Some(turn) = self.running.remove(&index) else { return };
         match end {
-            TurnEnd::Succeeded => drop(self.proven.insert(turn.change)),
+            TurnEnd::Succeeded => {
+                self.succeeded.insert(index);
+                self.proven.insert(turn.change);
+            }
             TurnEnd::Failed if self.is_trial(&turn) => self.tolerance = None,
             TurnEnd::Failed => {
                 self.tolerance = self.tolerance.and_then(|tolerance| tolerance.checked_sub(1))
@@ -106,7 +125,7 @@ mod tests {
         let turn = |(index, letter): (usize, char)| {
             let change =
                 HostChange((letter != '-').then(|| letter.to_string()).into_iter().collect());
-            Turn { index, change, batch }
+            Turn { index, change, batch, after: BTreeSet::new() }
         };
         Rollout::new(changes.chars().enumerate().map(turn).collect(), max_failed, 0)
     }
@@ -136,6 +155,22 @@ mod tests {
         assert_eq!(waves(rollout("www", 1, 9), &[failed(0)]), [[0]]);
         assert_eq!(waves(rollout("wwww", 1, 1), &[failed(1), failed(2)]), [[0], [1], [2]]);
         assert_eq!(Rollout::new(rollout("w", 1, 0).waiting.into(), 0, 1).start(), None);
+    }
+
+    #[test]
+    fn host_waits_for_those_before_it() {
+        let ordered = || {
+            let mut rollout = rollout("-----", 9, 9);
+            rollout.waiting[2].after = [0].into();
+            rollout.waiting[3].after = [1].into();
+            rollout.waiting[4].after = [2].into();
+            rollout
+        };
+        let expected: [&[usize]; 3] = [&[0, 1], &[2, 3], &[4]];
+        assert_eq!(waves(ordered(), &[]), expected);
+        for end in [TurnEnd::Failed, TurnEnd::Unreachable] {
+            assert_eq!(waves(ordered(), &[(0, end)]), [vec![0, 1], vec![3]]);
+        }
     }
 
     #[test]

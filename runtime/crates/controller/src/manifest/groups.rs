@@ -88,6 +88,8 @@ impl VariableLayers {
 pub(super) struct HostGroup {
     /// Labels that its hosts get too.
     pub(super) labels: Vec<String>,
+    /// Labels whose hosts come first.
+    pub(super) after: Vec<String>,
     pub(super) span: SourceSpan,
 }
 

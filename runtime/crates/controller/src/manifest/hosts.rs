@@ -13,6 +13,7 @@ use runtime_language::source::{SourceText, SourceTexts};
 use runtime_language::value::Value;
 use runtime_language::{parse, suggest};
 
+use super::group_order;
 use super::groups::{self, HostGroup, HostGroups, VariableLayers};
 use super::read::visible_host_entry;
 use super::reader::ManifestReader;
@@ -36,8 +37,11 @@ const HOST_NAMES: AllowedNames = AllowedNames {
     later: &[],
 };
 
-const GROUP_NAMES: AllowedNames =
-    AllowedNames { block: "a `group` block", attributes: &["labels", "variables"], ..HOST_NAMES };
+const GROUP_NAMES: AllowedNames = AllowedNames {
+    block: "a `group` block",
+    attributes: &["after", "labels", "variables"],
+    ..HOST_NAMES
+};
 
 /// A machine that a run can reach.
 #[derive(Clone, PartialEq)]
@@ -46,6 +50,10 @@ pub struct Host {
     /// Destination for `ssh`.
     pub address: String,
     pub labels: Vec<String>,
+    /// Labels whose hosts come before this one.
+    pub after: BTreeSet<String>,
+    /// Place in the order of the groups, from 0. It is higher than that of each host which this one [waits for](Self::waits_for).
+    pub stage: usize,
     /// Values for the variables of a manifest.
     pub variables: BTreeMap<String, Value>,
     /// Places that set each variable. The first overrides the others.
@@ -97,6 +105,8 @@ impl Host {
             name: address.to_owned(),
             address: address.to_owned(),
             labels: Vec::new(),
+            after: BTreeSet::new(),
+            stage: 0,
             variables: BTreeMap::new(),
             origins: BTreeMap::new(),
             in_plain_files: BTreeSet::new(),
@@ -104,6 +114,11 @@ impl Host {
             hidden: Vec::new(),
             foreign_route: None,
         }
+    }
+
+    /// Returns true if this host may change only after `other` has.
+    pub fn waits_for(&self, other: &Host) -> bool {
+        other.labels.iter().any(|label| self.after.contains(label))
     }
 
     pub(super) fn has_label(&self, label: &str) -> bool {
@@ -211,7 +226,10 @@ pub fn read_inventory(
             reader.errors.extend(layers.add(&layer, (name, value), file, false));
         }
         let is_duplicate = if is_group {
-            groups.insert(name.to_owned(), HostGroup { labels, span: span.clone() }).is_some()
+            let after = reader.list_of_texts(&found, "after");
+            groups
+                .insert(name.to_owned(), HostGroup { labels, after, span: span.clone() })
+                .is_some()
         } else {
             let address =
                 reader.text(&found, "address").map_or(name.to_owned(), |(address, _)| address);
@@ -229,6 +247,7 @@ pub fn read_inventory(
     }
     reader.errors.extend(files.iter().flat_map(|(layer, file)| layers.add_file(layer, file)));
     reader.errors.extend(groups::apply(&groups, &layers, &mut hosts));
+    reader.errors.extend(group_order::apply(&groups, &mut hosts).err().map(|error| *error));
     for (file, error) in
         files.iter().filter_map(|file| Some((file, unused_file_error(file, &groups, &hosts)?)))
     {
@@ -263,7 +282,8 @@ fn with_scheme(address: String) -> String {
 
 /// Keeps messages from showing the values that may be sensitive.
 fn hide_values(source: &SourceText, body: &Body) {
-    let is_public = |name: &str| ["address", "labels", "command", "on", "batch"].contains(&name);
+    let is_public =
+        |name: &str| ["address", "after", "labels", "command", "on", "batch"].contains(&name);
     let private = body.attributes().filter(|attribute| !is_public(attribute.key.as_str()));
     private.filter_map(|attribute| attribute.value.span()).for_each(|range| source.hide(range));
     body.blocks().for_each(|block| hide_values(source, &block.body));
@@ -338,7 +358,8 @@ fn at_destination(Inventory { hosts, unlisted, .. }: &Inventory, destination: &s
 }
 
 impl Inventory {
-    /// Returns the hosts for names, labels, patterns and other destinations, each once and in this order.
+    /// Returns the hosts for names, labels, patterns and other destinations, each once. They come in the
+    /// order of their groups, and otherwise in this order.
     /// A selector may be a list with commas. One that starts with `!` excludes its hosts.
     ///
     /// # Errors
@@ -374,6 +395,7 @@ impl Inventory {
             }
             selected.retain(|host| !excluded.contains(&host.name));
         }
+        selected.sort_by_key(|host| host.stage);
         if selected.is_empty() { Err(unknown(&selectors.join(","))) } else { Ok(selected) }
     }
 

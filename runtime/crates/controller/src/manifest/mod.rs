@@ -12,6 +12,7 @@ mod builtin_roles;
 mod evaluation;
 mod files;
 mod git;
+mod group_order;
 mod groups;
 mod health;
 mod hosts;

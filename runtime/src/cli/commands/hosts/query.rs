@@ -1,5 +1,6 @@
 //! Runs a command on hosts, and prints what it has printed there. Equal outputs are shown once.
 
+use std::cmp::Reverse;
 use std::io;
 
 use runtime_command::environment::Environment;
@@ -159,7 +160,12 @@ pub(in crate::cli::commands) fn run(
         // An undo may restart a service.
         batch = if args.noop { batch } else { 1 };
     }
-    let answers = ask(&hosts, &arguments, batch);
+    let answers = if drain.is_some() {
+        hosts.sort_by_key(|host| Reverse(host.stage));
+        undo_by_stage(&hosts, |stage| ask(stage, &arguments, batch))
+    } else {
+        ask(&hosts, &arguments, batch)
+    };
     let facts = KnownFacts::new(&file, &[], environment.cache().as_deref());
     for (host, answer) in hosts.iter().zip(&answers) {
         let records = || {
@@ -201,6 +207,41 @@ pub(in crate::cli::commands) fn run(
         remark,
         data,
     })
+}
+
+/// Runs an undo on `hosts`, which are in the reverse order of their groups. A database keeps its state while an
+/// application that needs this state is not rolled back.
+fn undo_by_stage(hosts: &[Host], undo: impl Fn(&[Host]) -> Vec<Answer>) -> Vec<Answer> {
+    let mut answers: Vec<Answer> = Vec::new();
+    for stage in hosts.chunk_by(|first, second| first.stage == second.stage) {
+        let has_failed = |answer: &Answer| {
+            !matches!(
+                Exit::of_code(Some(answer.code.into())),
+                Exit::Done | Exit::Changed | Exit::NotConverged
+            )
+        };
+        let failed: Vec<_> = hosts
+            .iter()
+            .zip(&answers)
+            .filter(|(_, answer)| has_failed(answer))
+            .map(|(host, _)| host)
+            .collect();
+        let obstacle = |host: &Host| failed.iter().find(|later| later.waits_for(host));
+
+        let ready: Vec<_> = stage.iter().filter(|host| obstacle(host).is_none()).cloned().collect();
+        let mut made = undo(&ready).into_iter();
+        answers.extend(stage.iter().filter_map(|host| match obstacle(host) {
+            None => made.next(),
+            Some(Host { name, .. }) => Some(Answer {
+                code: Exit::Failed.code(),
+                stdout: String::new(),
+                stderr: format!(
+                    "error: not undone, because {name} comes after it, and is not undone"
+                ),
+            }),
+        }));
+    }
+    answers
 }
 
 fn status_table(hosts: &[Host], answers: &[Answer]) -> String {
