@@ -16,7 +16,6 @@ fn generated_secret_outlives_its_resources() {
     const SECRET: &str = "/etc/runtime/secrets/db";
     let node = ServiceTestMachine::without_init();
     let manifest = site("file", r#"path = "/srv/env"; content = generated_secret("db")"#);
-    node.machine.write(POLICY, "builtins { allow = [\"*\"] }\nsecret \"db\" {\nowners = [\"site\"]\nmodules = [\"file\"]\n}\n");
     node.compile(&manifest);
     assert_contains(
         &node.run(&["plan", "/root/site/site.hcl", "--out", "/root/plan"]).success(),

@@ -309,6 +309,22 @@ fn groups_change_in_their_order() {
 }
 
 #[test]
+fn secret_that_several_hosts_generate_warns_once() {
+    let hosts = Hosts::new(&["web1", "web2"]);
+    hosts.write(
+        "site.hcl",
+        resource("file", "a", r#"path = "/srv/a"; content = generated_secret("a")"#),
+    );
+    for is_first in [true, false] {
+        let (code, applied) = hosts.run("apply", &["web"]);
+        assert!(
+            code == Some(0) && applied.contains("so the values differ") == is_first,
+            "{applied}"
+        );
+    }
+}
+
+#[test]
 fn broken_change_reaches_one_host_of_a_mixed_estate() {
     let hosts = Hosts::new(&["lb1", "web1", "web2"]);
     let known = r#"

@@ -98,6 +98,17 @@ pub fn configuration_id(type_name: &TypeName) -> ResourceId {
 }
 
 impl Catalog {
+    /// Returns those of the node's secrets that `generated_secret()` reads.
+    pub fn generated_secrets(&self) -> Vec<SecretName> {
+        if self.node_secrets.is_empty() {
+            return Vec::new();
+        }
+        let mut reads = crate::secret::SecretReads::default();
+        self.resources.iter().flat_map(Resource::deferred).for_each(|(_, value)| reads.add(value));
+        let names = self.node_secrets.iter();
+        names.filter(|name| reads.generated.contains(name.as_str())).cloned().collect()
+    }
+
     /// Returns all modules under the names that policy uses: the resource type, or
     /// `TYPE_PROVIDER`.
     pub fn components(&self) -> Vec<(TypeName, &CatalogModule)> {

@@ -182,6 +182,8 @@ pub enum NoteKind {
     Undoes { run: RunId, began: String },
     /// An object is no longer declared, and is left in place.
     Undeclared,
+    /// The node generates this secret in this run.
+    GeneratedSecret { secret: crate::ids::SecretName },
     /// The bundle does not use this rule of the policy.
     UnusedRule { rule: String },
 }

@@ -53,6 +53,8 @@ impl RunContext {
         let rebuilt = request.admission.rebuilt_modules.iter();
         let policy = rebuilt
             .fold(policy, |policy, (name, digest)| policy.with_rebuilt_module(name, *digest));
+        // A removal and an undo may need a secret that no manifest declares any more.
+        let policy = policy.with_generated_secrets(crate::secrets::generated::recorded(request));
         let context = Self::with_policy(request, policy)?;
         if let Some(marks) = secret_files::read(&request.state_dir)? {
             context.node.secret_files().load(marks).expect("nothing saves marks yet");

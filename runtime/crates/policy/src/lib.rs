@@ -197,7 +197,8 @@ struct SecretRule {
     accounts: BTreeSet<String>,
     /// Forms in `as`. `None` allows all to built-in modules, and none to others.
     forms: Option<Vec<SecretForm>>,
-    line: Line,
+    /// `None` for a generated secret on a node without a policy file. Such a rule is for all manifests and types.
+    line: Option<Line>,
 }
 
 /// Line number in the policy file, from 1.

@@ -398,7 +398,7 @@ impl PolicyParser<'_> {
             mode,
             accounts,
             forms,
-            line: self.line(block.ident.span()),
+            line: Some(self.line(block.ident.span())),
         })
     }
 

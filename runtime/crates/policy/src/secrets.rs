@@ -26,6 +26,26 @@ pub type FileAttributes = BTreeMap<ResourceId, Json>;
 pub type SecretUses<'c> = BTreeMap<SecretName, Vec<&'c Resource>>;
 
 impl Policy {
+    /// Allows these generated secrets, if the node has no policy file. Only built-in modules run there, and each manifest
+    /// can run commands as root, so a rule would keep nobody out.
+    #[must_use]
+    pub fn with_generated_secrets(mut self, names: impl IntoIterator<Item = SecretName>) -> Self {
+        if !self.is_from_file {
+            self.secrets.extend(names.into_iter().map(|name| SecretRule {
+                name,
+                owners: BTreeSet::new(),
+                modules: BTreeSet::new(),
+                bundles: BTreeSet::new(),
+                paths: None,
+                mode: None,
+                accounts: BTreeSet::new(),
+                forms: None,
+                line: None,
+            }));
+        }
+        self
+    }
+
     /// Returns the resources of a bundle that may use each secret that its catalog reads.
     pub fn secret_readers(&self, catalog: &Catalog, bundle: BundleDigest) -> SecretReaders {
         let readers = |name: &SecretName| {
@@ -108,7 +128,9 @@ impl Policy {
             .iter()
             .filter(|rule| rule.owners.contains(owner) && !read.contains(&rule.name));
         unused
-            .map(|rule| UnusedRule { line: rule.line, rule: format!("secret \"{}\"", rule.name) })
+            .filter_map(|rule| {
+                Some(UnusedRule { line: rule.line?, rule: format!("secret \"{}\"", rule.name) })
+            })
             .collect()
     }
 
@@ -173,10 +195,9 @@ impl SecretRule {
     ) -> bool {
         let is_for_bundle =
             self.bundles.is_empty() || bundle.is_some_and(|bundle| self.bundles.contains(&bundle));
-        self.name.as_str() == secret
-            && self.owners.contains(owner)
-            && self.modules.contains(type_name)
-            && is_for_bundle
+        let is_for_user = self.line.is_none()
+            || (self.owners.contains(owner) && self.modules.contains(type_name));
+        self.name.as_str() == secret && is_for_user && is_for_bundle
     }
 
     fn allowed_forms(&self) -> AllowedForms {

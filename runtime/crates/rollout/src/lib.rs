@@ -34,8 +34,8 @@ use runtime_language::evaluate::may_drop_secret;
 use runtime_language::suggest;
 use runtime_model::author::RunAuthor;
 use runtime_model::catalog::{CatalogState, Resource};
-use runtime_model::ids::SecretSlot;
-use runtime_model::report::{Note, Outcome, Report, RunMode};
+use runtime_model::ids::{SecretName, SecretSlot};
+use runtime_model::report::{Note, NoteKind, Outcome, Report, RunMode};
 use runtime_model::selection::{Selection, selectors};
 use runtime_report::ReportStyle;
 use serde_json::Value as Json;
@@ -170,6 +170,14 @@ struct PlannedHost<'a> {
     run: Option<HostRun<'a>>,
     result: HostResult,
     saved: Option<runtime_model::saved_plan::SavedPlan>,
+    /// The names that the host's manifest passes to `generated_secret()`.
+    generated_secrets: Vec<SecretName>,
+}
+
+impl PlannedHost<'_> {
+    fn ended(result: HostResult) -> Self {
+        Self { run: None, result, saved: None, generated_secrets: Vec::new() }
+    }
 }
 
 /// Plans, rehearses or applies on the hosts.
@@ -203,6 +211,7 @@ pub fn run(
     let selection = options.selection.clone();
     let run = EstateRun { settings: &settings, hosts, payload, purpose, selection, output };
     let mut planned = run.plan_all(run.connect_all(facts, approved), approved)?;
+    warn_of_generated_secrets(&mut planned);
     let as_markdown = matches!(purpose, RunPurpose::Plan { as_markdown: true, .. });
     match purpose {
         RunPurpose::Plan { out, .. } => {
@@ -237,6 +246,28 @@ pub fn run(
         exit: if estate.is_interrupted() { Exit::Interrupted } else { answer.exit },
         ..answer
     })
+}
+
+/// Warns each host that is about to generate a secret whose name another host of the run generates too.
+fn warn_of_generated_secrets(planned: &mut [PlannedHost<'_>]) {
+    let names = planned.iter().flat_map(|host| host.generated_secrets.clone());
+    let groups = overview::group_by(names.map(|name| (name.clone(), name)));
+    let shared: Vec<_> = groups.iter().filter_map(|group| group.get(1)).collect();
+
+    for PlannedHost { run, result, .. } in planned {
+        let notes = result.report.iter().flat_map(|plan| &plan.notes);
+        let warnings: Vec<_> = notes
+            .filter_map(|note| match &note.kind {
+                Some(NoteKind::GeneratedSecret { secret }) if shared.contains(&secret) => Some(warning(
+                    format!("each host generates its own `{secret}`, so the values differ"),
+                    Some("to share a password, put it into an encrypted `group_vars` file, and use it as a variable"),
+                )),
+                _ => None,
+            })
+            .collect();
+        run.iter_mut().for_each(|run| run.notes.extend(warnings.clone()));
+        result.notes.extend(warnings);
+    }
 }
 
 fn refuse_shared_address(hosts: &[Host]) -> Result<(), CommandError> {
@@ -396,8 +427,7 @@ impl<'a> EstateRun<'a> {
             }
             Ok(planned)
         });
-        let ended =
-            |result: Box<HostResult>| PlannedHost { run: None, result: *result, saved: None };
+        let ended = |result: Box<HostResult>| PlannedHost::ended(*result);
         Ok(planned.into_iter().map(|planned| planned.unwrap_or_else(ended)).collect())
     }
 
@@ -408,7 +438,8 @@ impl<'a> EstateRun<'a> {
         bundle: Arc<HostBundle>,
         approved: Option<&'a HostPlan>,
     ) -> PlannedHost<'a> {
-        let ended = |result| PlannedHost { run: None, result, saved: None };
+        let ended = PlannedHost::ended;
+        let generated_secrets = bundle.catalog.generated_secrets();
         let unmatched = self.selection.unmatched(&bundle.catalog);
         let only: Vec<_> = self
             .selection
@@ -476,7 +507,12 @@ impl<'a> EstateRun<'a> {
         }
         let may_apply = result.report.is_some()
             || (result.exit == Some(Exit::Unresolved) && approved.is_none());
-        PlannedHost { run: (may_apply && settings.apply.is_some()).then_some(run), result, saved }
+        PlannedHost {
+            run: (may_apply && settings.apply.is_some()).then_some(run),
+            result,
+            saved,
+            generated_secrets,
+        }
     }
 
     fn save(&self, planned: &mut [PlannedHost<'_>], path: &Path) -> Result<(), CommandError> {

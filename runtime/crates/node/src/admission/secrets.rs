@@ -18,6 +18,7 @@ pub(super) fn decide(
     bundle: BundleDigest,
     policy: &Policy,
 ) -> Result<SecretReaders, AdmissionError> {
+    let policy = policy.clone().with_generated_secrets(catalog.generated_secrets());
     let mut refusals = policy.secret_refusals(&catalog.owner, bundle, &secret_uses(catalog));
     refusals.extend(policy.shared_rules_refusal(catalog));
     if refusals.is_empty() {

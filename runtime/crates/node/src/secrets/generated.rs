@@ -6,8 +6,8 @@ use std::path::Path;
 
 use runtime_model::catalog::Catalog;
 use runtime_model::ids::SecretName;
-use runtime_model::report::{Note, RunMode, Severity};
-use runtime_model::secret::{SecretReads, SecretValue};
+use runtime_model::report::{Note, NoteKind, RunMode, Severity};
+use runtime_model::secret::SecretValue;
 use zeroize::Zeroizing;
 
 use super::{NodeSecrets, SECRETS_PATH, SecretError, read};
@@ -23,19 +23,9 @@ pub(crate) fn read_or_generate(
     catalog: &Catalog,
     request: &NodeRequest,
 ) -> Result<(NodeSecrets, Vec<Note>), NodeError> {
-    let mut reads = SecretReads::default();
-    if !catalog.node_secrets.is_empty() {
-        catalog
-            .resources
-            .iter()
-            .flat_map(|resource| resource.deferred())
-            .for_each(|(_, expression)| reads.add(expression));
-    }
-    let (generated, provided): (Vec<SecretName>, _) = catalog
-        .node_secrets
-        .iter()
-        .cloned()
-        .partition(|name| reads.generated.contains(name.as_str()));
+    let generated = catalog.generated_secrets();
+    let provided: Vec<_> =
+        catalog.node_secrets.iter().filter(|name| !generated.contains(name)).cloned().collect();
 
     let mut secrets = read(&request.secrets_dir, &provided)?;
     let mut notes = Vec::new();
@@ -73,7 +63,8 @@ pub(crate) fn read_or_generate(
                 );
                 let hint =
                     Some("there is no other copy, so add that file to your backup".to_owned());
-                notes.push(Note { kind: None, severity: Severity::Info, message, hint });
+                let kind = Some(NoteKind::GeneratedSecret { secret: name.clone() });
+                notes.push(Note { kind, severity: Severity::Info, message, hint });
             }
             existing => secrets.extend(existing?),
         }
@@ -85,6 +76,13 @@ pub(crate) fn read_or_generate(
     }
 
     Ok((secrets, notes))
+}
+
+/// Returns the names of the generated secrets that runs have used. A name that cannot be read allows nothing.
+pub(crate) fn recorded(request: &NodeRequest) -> impl Iterator<Item = SecretName> {
+    let entries =
+        std::fs::read_dir(request.state_dir.join(RECORDS_DIRECTORY)).into_iter().flatten();
+    entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
 }
 
 fn random_text() -> io::Result<Zeroizing<String>> {
