@@ -15,6 +15,8 @@
 # - At the end of each run, each site is requested through Caddy. An error such as 502 fails the run, and 503 is a warning.
 #   `runtime status` also shows how long the certificates last.
 # - A `container` with `zero_downtime` is [deployed without an outage](../../jobs/web-application.md#deploy-a-new-version).
+# - With `upstreams`, the servers take turns, over plain HTTP. A server that does not answer is left out for 5 seconds, and the next server gets its request.
+#   A POST that has reached one server is never sent to another. With Caddy 2.6, which Debian has, a POST fails if it is the first request to find a server down.
 # - HTTP is redirected to HTTPS.
 # - Each site is a file in `/etc/caddy/sites`, which Caddy checks first. Sites in the `Caddyfile` stay, and must have other names.
 # - Caddy's admin API is on a socket that only root and Caddy can use, unless the `Caddyfile` sets `admin` itself.
@@ -30,6 +32,7 @@ variable "sites" {
   type = map(object({
     root         = optional(string)           # Directory with the files of a static site.
     proxy        = optional(string)           # Instead of `root`: address of the application.
+    upstreams    = optional(list(string))     # Instead of `root`: several servers of the application, such as "10.0.0.5:8080".
     redirect     = optional(string)           # Instead of `root`: another site, such as "https://example.org".
     aliases      = optional(list(string), []) # Further names.
     https        = optional(bool, true)       # If false, the site has only HTTP.
@@ -42,8 +45,12 @@ variable "sites" {
     error_message = "name each site without `https://`, such as `example.org`"
   }
   validation {
-    condition     = alltrue([for site in values(var.sites) : length([for value in [site.root, site.proxy, site.redirect] : 1 if value != null]) == 1])
-    error_message = "each site needs one of `root`, `proxy` and `redirect`"
+    condition     = alltrue([for site in values(var.sites) : length([for value in [site.root, site.proxy, site.upstreams, site.redirect] : 1 if value != null]) == 1])
+    error_message = "each site needs one of `root`, `proxy`, `upstreams` and `redirect`"
+  }
+  validation {
+    condition     = alltrue([for list in values(var.sites)[*].upstreams : list == null ? true : length(list) > 0 && alltrue([for text in list : can(regex("^(\\[[0-9a-fA-F:]+\\]|[[:alnum:]_.-]+):[0-9]+$", text))])])
+    error_message = "`upstreams` must list at least one address with its port, such as `10.0.0.5:8080`"
   }
   validation {
     condition     = alltrue([for text in values(var.sites)[*].redirect : text == null || (can(regex(local.word, text)) && can(regex("^https?://", text)))])
@@ -167,6 +174,18 @@ resource "file" "site" {
     %{ endif ~}
     %{ if each.value.proxy != null && local.ports[each.key] == null ~}
       reverse_proxy ${each.value.proxy}
+    %{ endif ~}
+    %{ if each.value.upstreams != null ~}
+      reverse_proxy ${join(" ", each.value.upstreams)} {
+        lb_policy round_robin
+        lb_try_duration 10s
+        fail_duration 5s
+        unhealthy_status 502
+        transport http {
+          dial_timeout 2s
+          keepalive 2s
+        }
+      }
     %{ endif ~}
       ${each.value.extra_config}
     %{ if local.ports[each.key] != null ~}

@@ -15,6 +15,8 @@
 # - At the end of each run, each site is requested through nginx. An error such as 502 fails the run, and 503 is a warning.
 #   `runtime status` also shows how long the certificates last.
 # - A `container` with `zero_downtime` is [deployed without an outage](../../jobs/web-application.md#deploy-a-new-version).
+# - With `upstreams`, the servers take turns, over plain HTTP. A server that does not answer is left out for 5 seconds, and the next server gets its request.
+#   A POST that has reached one server is never sent to another.
 # - HTTP is redirected to HTTPS. A proxy passes on WebSockets, and the headers `Host` and `X-Forwarded-*`.
 # - The versions of TLS are those of `nginx.conf`. On Debian 12 and Ubuntu 24.04, whose defaults include TLS 1.0, they are 1.2 and 1.3.
 # - Put the files of a static site there with the type `tree`, or in any other way.
@@ -34,6 +36,7 @@ variable "sites" {
   type = map(object({
     root          = optional(string)           # Directory with the files of a static site.
     proxy         = optional(string)           # Instead of `root`: address of the application.
+    upstreams     = optional(list(string))     # Instead of `root`: several servers of the application, such as "10.0.0.5:8080".
     redirect      = optional(string)           # Instead of `root`: another site, such as "https://example.org".
     aliases       = optional(list(string), []) # Further names.
     https         = optional(bool, true)       # If false, the site has only HTTP.
@@ -49,8 +52,12 @@ variable "sites" {
     error_message = "name each site without `https://`, such as `example.org`"
   }
   validation {
-    condition     = alltrue([for site in values(var.sites) : length([for value in [site.root, site.proxy, site.redirect] : 1 if value != null]) == 1])
-    error_message = "each site needs one of `root`, `proxy` and `redirect`"
+    condition     = alltrue([for site in values(var.sites) : length([for value in [site.root, site.proxy, site.upstreams, site.redirect] : 1 if value != null]) == 1])
+    error_message = "each site needs one of `root`, `proxy`, `upstreams` and `redirect`"
+  }
+  validation {
+    condition     = alltrue([for list in values(var.sites)[*].upstreams : list == null ? true : length(list) > 0 && alltrue([for text in list : can(regex("^(\\[[0-9a-fA-F:]+\\]|[[:alnum:]_.-]+):[0-9]+$", text))])])
+    error_message = "`upstreams` must list at least one address with its port, such as `10.0.0.5:8080`"
   }
   validation {
     condition     = alltrue([for text in values(var.sites)[*].redirect : text == null || (can(regex(local.word, text)) && can(regex("^https?://", text)))])
@@ -115,6 +122,9 @@ locals {
 
   # One word of the configuration.
   word = "^[^\\s[:cntrl:]\"'`;,{}#\\\\]+$"
+
+  # The name of a site may have `*`.
+  pools = { for name in keys(var.sites) : name => "runtime-${substr(sha256(name), 0, 8)}" }
 
   # A `container` with `zero_downtime` has a stand-in while this directory has a file with the name of its port.
   markers = "/var/lib/runtime-stand-ins"
@@ -186,6 +196,15 @@ resource "file" "site" {
   )
   content = <<-EOT
     # Managed by runtime, in the role nginx. The next run replaces your changes.
+    %{ if each.value.upstreams != null ~}
+    upstream ${local.pools[each.key]} {
+      zone ${local.pools[each.key]} 64k;
+    %{ for address in each.value.upstreams ~}
+      server ${address} fail_timeout=5s;
+    %{ endfor ~}
+    }
+
+    %{ endif ~}
     server {
       listen 80;
       listen [::]:80;
@@ -208,7 +227,7 @@ resource "file" "site" {
       client_max_body_size ${each.value.max_body_size};
       set $runtime_request $remote_addr$uri;
       if ($runtime_request = 127.0.0.1/.well-known/runtime/version) {
-        return 200 ${substr(sha256(nonsensitive(jsonencode(each.value))), 0, 4)};
+        return 200 ${substr(sha256(nonsensitive(jsonencode({ for name, value in each.value : name => value if name != "upstreams" || value != null }))), 0, 4)};
       }
     %{ if each.value.redirect != null ~}
       location / {
@@ -221,7 +240,7 @@ resource "file" "site" {
         return 404;
       }
     %{ endif ~}
-    %{ if each.value.proxy != null ~}
+    %{ if each.value.proxy != null || each.value.upstreams != null ~}
       proxy_http_version 1.1;
       proxy_set_header Host $host;
       proxy_set_header X-Real-IP $remote_addr;
@@ -234,7 +253,13 @@ resource "file" "site" {
       proxy_set_header Upgrade $http_upgrade;
       proxy_set_header Connection $http_connection;
       location / {
+    %{ if each.value.upstreams != null ~}
+        proxy_pass http://${local.pools[each.key]};
+        proxy_connect_timeout 2s;
+        proxy_next_upstream error timeout http_502;
+    %{ else ~}
         proxy_pass ${local.ports[each.key] == null ? each.value.proxy : "$runtime_application"};
+    %{ endif ~}
       }
     %{ endif ~}
     %{ if local.ports[each.key] == null ~}

@@ -25,6 +25,20 @@ printf '#!/bin/sh\necho; echo $HTTP_X_FORWARDED_HOST\n' | install -D /dev/stdin 
 test "$(get -H 'X-Forwarded-Host: forged' https://shop.test/cgi-bin/host)" = shop.test
 test "$(outside curl -s -H 'Host: plain.test' 10.0.0.2)" != static
 
+# Nothing listens on 8081. The server on 8082 notes each request, and hangs up.
+systemd-run -u rude busybox nc -ll -p 8082 -e sh -c 'head -n 1 >> /run/rude'
+printf '#!/bin/sh\necho $REQUEST_METHOD >> /run/posted; echo; cat\n' | install -D /dev/stdin /srv/app/cgi-bin/post
+change 'proxy = .*8080"' 'upstreams = ["127.0.0.1:8081", "127.0.0.1:8080"]'
+once() { outside curl -sSfk --max-time 9 "$@"; }
+# Caddy 2.6 cannot send a body again, so another request must find the dead server first.
+sleep 5; [ $ROLE = nginx ] || for try in 1 2; do once https://shop.test; done
+for try in 1 2 3; do test "$(once -d body https://shop.test/cgi-bin/post)" = body; done
+change 8081 8082
+sleep 5; for try in 1 2 3 4; do once -d body https://shop.test/cgi-bin/post || true; done
+test "$(grep -c POST /run/rude)" -ge 1; test "$(cat /run/rude /run/posted | grep -c POST)" = 7
+sleep 5; for try in 1 2 3; do test "$(once https://shop.test)" = app; done
+change 'upstreams = .*8080"]' 'proxy = "http://127.0.0.1:8080"'
+
 extra=/etc/nginx/conf.d/a.conf; [ $ROLE = nginx ] || extra=/etc/caddy/sites/a.caddy
 echo '}' > $extra; status 1 "service.$ROLE"; rm $extra
 
