@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process_group};
-use zeroize::Zeroizing;
+use zeroize::{Zeroize as _, Zeroizing};
 
 use super::confine::Sandbox;
 use super::launch::{LaunchedProcess, to_process_status};
@@ -229,12 +229,16 @@ impl CapturePipe {
     /// Reads available output, at most a few buffers. A program that writes without end must not
     /// delay the check of the deadline.
     fn read(&mut self) {
-        let mut buffer = Zeroizing::new([0; 64 * 1024]);
+        let mut buffer = [0; 64 * 1024];
         for _ in 0..16 {
             let Some(end) = &self.end else { return };
             match rustix::io::read(end, &mut buffer[..]) {
                 Ok(0) => self.end = None,
-                Ok(length) => self.append_up_to_limit(&buffer[..length]),
+                Ok(length) => {
+                    self.append_up_to_limit(&buffer[..length]);
+                    // To erase the whole buffer took most of this process's time, for each line of output.
+                    buffer[..length].zeroize();
+                }
                 Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) => return,
                 Err(_) => self.end = None,
