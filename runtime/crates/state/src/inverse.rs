@@ -90,7 +90,8 @@ fn triggers(run: &RunId) -> String {
 
 fn run_statements(
     connection: &rusqlite::Connection,
-    UndoneRun { run, left, .. }: &UndoneRun<'_>,
+    run: &RunId,
+    skipped: &BTreeSet<String>,
 ) -> rusqlite::Result<()> {
     // A later run without changes may have renamed a resource. Its rows first get the address
     // that the statements name.
@@ -128,7 +129,7 @@ fn run_statements(
             .query_map([run.as_str()], |row| Ok((row.get(0)?, row.get(1)?)))?
             .collect::<rusqlite::Result<Vec<(String, String)>>>()
     };
-    for (_, statement) in read()?.iter().filter(|(resource, _)| !left.contains(resource)) {
+    for (_, statement) in read()?.iter().filter(|(resource, _)| !skipped.contains(resource)) {
         connection.execute(statement, [])?;
     }
     Ok(())
@@ -147,8 +148,10 @@ impl Store {
     pub fn apply_inverse(&mut self, undone: &UndoneRun<'_>) -> Result<(), StoreError> {
         let batch = self.batch()?;
         let connection = batch.connection();
-        later_records::keep_around(connection, undone, || run_statements(connection, undone))
-            .map_err(batch.failed("restore the earlier records"))?;
+        later_records::keep_around(connection, undone, |skipped| {
+            run_statements(connection, undone.run, skipped)
+        })
+        .map_err(batch.failed("restore the earlier records"))?;
         batch.commit()
     }
 

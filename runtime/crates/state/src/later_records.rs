@@ -1,7 +1,8 @@
-//! Keeps what later runs have learned about an object, when an undo restores the records of an earlier run.
+//! Makes the records after an undo describe the objects that exist.
 //!
-//! The statements of [`inverse`](crate::inverse) go by address. Since their run, an object may have been renamed, created again
-//! or given up. With the earlier record alone, the next apply would delete an object that is no longer ours, or forget one that is.
+//! The statements of [`inverse`](crate::inverse) go by address. But an object may have been renamed, created again or given
+//! up since their run, and the undo may have restored only some objects. With the earlier records alone, the next apply would
+//! delete an object that is no longer ours, or forget one that is.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,32 +17,45 @@ use crate::rows::{claim_in, parsed};
 pub struct UndoneRun<'u> {
     pub run: &'u RunId,
     pub owner: &'u OwnerName,
-    /// Addresses whose records stay as they are, because their objects do.
+    /// Addresses with an object that stays as the run has left it.
     pub left: BTreeSet<String>,
-    /// Addresses of built-in types whose objects the undo has changed.
-    pub changed_resources: BTreeSet<String>,
-    /// Domain and key of each claim on an object that the undo has changed.
-    pub changed_objects: BTreeSet<(String, String)>,
+    /// Addresses with an object that the undo has changed.
+    pub restored: BTreeSet<String>,
+    /// By the domain and key of each claim on an object that has a step.
+    pub objects: BTreeMap<(String, String), UndoneObject>,
     /// Claims that were disowned after the run.
     pub disowned: Vec<Claim>,
     pub builtin_types: BTreeSet<&'u str>,
 }
 
+/// The result of an undo for one object, from the most certain to the least.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum UndoneObject {
+    /// The run has created or changed it, and the undo has taken that back.
+    Restored,
+    /// The run has deleted it, and the undo has created it again.
+    Recreated,
+    Left,
+    /// The run has deleted it, and a request of an undo may have created it again.
+    MaybeRecreated,
+}
+
 impl UndoneRun<'_> {
-    fn has_changed(&self, object: &RecordedObject) -> bool {
-        let is_changed = |claim: &Claim| {
-            self.changed_objects.contains(&(claim.domain.clone(), claim.key.to_string()))
-        };
-        self.changed_resources.contains(&object.resource.to_string())
-            || object.claims.iter().any(is_changed)
+    fn result_for(&self, object: &RecordedObject) -> Option<UndoneObject> {
+        let result =
+            |claim: &Claim| self.objects.get(&(claim.domain.clone(), claim.key.to_string()));
+        object.claims.iter().find_map(result).copied()
     }
 
-    /// Returns true if the record waits outside the tables while the statements run. Its one claim tells where it belongs afterwards.
-    fn sets_aside(&self, object: &RecordedObject) -> bool {
-        object.is_later
-            && object.claims.iter().any(Claim::is_in_own_domain)
+    /// Returns true for an object that only its foreign module understands. Its one claim identifies it, whatever its address is.
+    fn is_of_module(&self, object: &RecordedObject) -> bool {
+        !object.claims.is_empty()
+            && object.claims.iter().all(Claim::is_in_own_domain)
             && !self.builtin_types.contains(object.resource.type_name.as_str())
-            && !self.left.contains(&object.resource.to_string())
+    }
+
+    fn is_disowned(&self, object: &RecordedObject) -> bool {
+        self.disowned.iter().any(|claim| object.claims.contains(claim))
     }
 }
 
@@ -51,6 +65,11 @@ struct RecordedObject {
     /// Without the directories that many resources share.
     claims: BTreeSet<Claim>,
     is_created: bool,
+    deletes: bool,
+    gives_access: bool,
+    is_converged: bool,
+    /// True if the undone run has written the record.
+    is_of_run: bool,
     /// True if a run after the undone one has written the record.
     is_later: bool,
 }
@@ -63,7 +82,8 @@ struct RecordedObjects {
 
 impl RecordedObjects {
     fn read(connection: &Connection, undone: &UndoneRun<'_>) -> rusqlite::Result<Self> {
-        let sql = "SELECT resource, inputs, coalesce(removal ->> '$.is_created', 0) AS is_created, \
+        let sql = "SELECT resource, inputs, converged, run = ?2 AS is_of_run, removal ->> '$.access' IS NOT NULL AS gives_access, \
+                   coalesce(removal ->> '$.is_created', 0) AS is_created, coalesce(removal ->> '$.deletes', 0) AS deletes, \
                    run IN (SELECT run FROM runs WHERE sequence > (SELECT sequence FROM runs WHERE run = ?2)) AS is_later \
                    FROM recorded WHERE owner = ?1";
         let mut by_address = BTreeMap::<ResourceId, _>::new();
@@ -75,6 +95,10 @@ impl RecordedObjects {
                 inputs: row.get("inputs")?,
                 claims: BTreeSet::new(),
                 is_created: row.get("is_created")?,
+                deletes: row.get("deletes")?,
+                gives_access: row.get("gives_access")?,
+                is_converged: row.get("converged")?,
+                is_of_run: row.get("is_of_run")?,
                 is_later: row.get("is_later")?,
             };
             by_address.insert(object.resource.clone(), object);
@@ -94,61 +118,137 @@ impl RecordedObjects {
         Ok(Self { by_address, holders })
     }
 
-    /// Returns the address at which these records have the object.
-    fn address_of(&self, object: &RecordedObject) -> Option<&ResourceId> {
-        object.claims.iter().find_map(|claim| self.holders.get(claim))
+    /// Returns the record that these records have of the same object.
+    fn find(&self, object: &RecordedObject) -> Option<&RecordedObject> {
+        object.claims.iter().find_map(|claim| self.by_address.get(self.holders.get(claim)?))
     }
 }
 
-/// Runs `restore`, and then corrects the records that it has left.
+/// Runs `restore`, which must skip the addresses that it gets, and then corrects the records that it has left.
 pub(crate) fn keep_around(
     connection: &Connection,
     undone: &UndoneRun<'_>,
-    restore: impl FnOnce() -> rusqlite::Result<()>,
+    restore: impl FnOnce(&BTreeSet<String>) -> rusqlite::Result<()>,
 ) -> rusqlite::Result<()> {
     let rows = Rows { connection, owner: undone.owner.as_str() };
-    let before = RecordedObjects::read(connection, undone)?;
+    let present = RecordedObjects::read(connection, undone)?;
     rows.copy_all()?;
-    for object in before.by_address.values().filter(|object| undone.sets_aside(object)) {
+
+    // The statements rebuild the records of these objects from nothing, so that no two objects mix at one address.
+    let mut skipped = undone.left.clone();
+    let mut types_of_modules = BTreeSet::new();
+    for object in present.by_address.values().filter(|object| undone.is_of_module(object)) {
         rows.delete(&object.resource)?;
+        types_of_modules.insert(object.resource.type_name.as_str());
     }
+    let in_doubt =
+        undone.objects.iter().filter(|(_, result)| **result == UndoneObject::MaybeRecreated);
+    types_of_modules
+        .extend(in_doubt.filter_map(|((domain, _), _)| Some(domain.split_once('/')?.0)));
+    skipped.retain(|address| {
+        address
+            .parse()
+            .is_ok_and(|id: ResourceId| !types_of_modules.contains(id.type_name.as_str()))
+    });
+    restore(&skipped)?;
 
-    restore()?;
-
-    let after = RecordedObjects::read(connection, undone)?;
-    let earlier_inputs: BTreeSet<_> = before.by_address.values().map(|old| &old.inputs).collect();
-    for object in after.by_address.values() {
-        let has_returned =
-            before.address_of(object).is_none() && !earlier_inputs.contains(&object.inputs);
-        if has_returned && undone.disowned.iter().any(|claim| object.claims.contains(claim)) {
-            rows.delete(&object.resource)?;
-        } else if has_returned && !undone.has_changed(object) {
-            // A run has let go of the object. A manifest that declares it again says anew whether to delete it.
-            rows.edit_removal(&object.resource, "json_remove(removal, '$.deletes')")?;
-        }
-    }
-
-    let later = before.by_address.values().filter(|object| object.is_later);
-    for object in later.filter(|object| !undone.has_changed(object)) {
-        let is_aside = undone.sets_aside(object);
-        let holder = after.address_of(object);
-        if is_aside {
-            let address = match holder {
-                Some(address) => address.clone(),
-                None => rows.free_address(&object.resource)?,
-            };
-            rows.put_back(&object.resource, &address)?;
-        } else if object.is_created && holder == Some(&object.resource) {
-            rows.edit_removal(&object.resource, "json_set(removal, '$.is_created', json('true'))")?;
-        } else if object.is_created
-            && !object.claims.is_empty()
-            && holder.is_none()
-            && rows.is_free(&object.resource)?
-        {
-            rows.put_back(&object.resource, &object.resource)?;
-        }
-    }
+    let earlier = RecordedObjects::read(connection, undone)?;
+    merge_objects_of_modules(&rows, undone, &present, &earlier)?;
+    correct_other_objects(&rows, undone, &present, &earlier)?;
     rows.drop_copies()
+}
+
+/// Chooses between the `present` record of each object and the `earlier` one, which the tables have now.
+fn merge_objects_of_modules(
+    rows: &Rows<'_>,
+    undone: &UndoneRun<'_>,
+    present: &RecordedObjects,
+    earlier: &RecordedObjects,
+) -> rusqlite::Result<()> {
+    use UndoneObject::{Left, MaybeRecreated, Recreated, Restored};
+
+    for old in earlier.by_address.values().filter(|object| undone.is_of_module(object)) {
+        let address = &old.resource;
+        match (present.find(old), undone.result_for(old)) {
+            (None, _) if undone.is_disowned(old) => rows.delete(address)?,
+            (None, Some(Left)) => rows.delete(address)?,
+            (None, Some(Recreated)) => {}
+            (None, Some(MaybeRecreated)) => rows.set_flag(address, "is_created", false)?,
+            // A run has let go of the object. A manifest that declares it again says anew whether to delete it.
+            (None, _) => rows.set_flag(address, "deletes", false)?,
+            (Some(new), Some(Restored | Recreated)) if new.is_later => {
+                rows.set_flag(address, "deletes", new.deletes)?;
+            }
+            (Some(_), Some(Restored | Recreated)) => {}
+            (Some(new), None) if !new.is_later => {}
+            (Some(new), None | Some(Left)) => rows.put_back(&new.resource, address)?,
+            // The present record may be that of its absence.
+            (Some(new), Some(MaybeRecreated)) if new.is_created => {
+                rows.put_back(&new.resource, address)?
+            }
+            (Some(_), Some(MaybeRecreated)) => rows.set_flag(address, "is_created", false)?,
+        }
+    }
+
+    for new in present.by_address.values().filter(|object| undone.is_of_module(object)) {
+        let is_only_found = new.is_of_run && new.is_converged && !new.is_created;
+        let stays = match undone.result_for(new) {
+            Some(Restored | Recreated) => false,
+            Some(MaybeRecreated | Left) => true,
+            None => !is_only_found,
+        };
+        if stays && earlier.find(new).is_none() {
+            rows.put_back(&new.resource, &rows.free_address(&new.resource)?)?;
+        }
+    }
+    Ok(())
+}
+
+/// Other objects share their claims, as the lines of a file do. So their earlier records stand, with two corrections.
+fn correct_other_objects(
+    rows: &Rows<'_>,
+    undone: &UndoneRun<'_>,
+    present: &RecordedObjects,
+    earlier: &RecordedObjects,
+) -> rusqlite::Result<()> {
+    let is_changed = |object: &RecordedObject| {
+        undone.restored.contains(&object.resource.to_string())
+            || undone.result_for(object).is_some_and(|result| result != UndoneObject::Left)
+    };
+
+    // No apply deletes an object that a run has let go of.
+    let present_inputs: BTreeSet<_> = present.by_address.values().map(|new| &new.inputs).collect();
+    for old in earlier.by_address.values().filter(|object| !undone.is_of_module(object)) {
+        if present.find(old).is_some() || present_inputs.contains(&old.inputs) {
+            continue;
+        }
+        let is_dropped_later = || {
+            let is_gone = !old.gives_access && !present.by_address.contains_key(&old.resource);
+            Ok::<_, rusqlite::Error>(
+                is_gone && rows.was_on_record_after(undone.run, &old.resource)?,
+            )
+        };
+        if undone.is_disowned(old) {
+            rows.delete(&old.resource)?;
+        } else if !is_changed(old) || is_dropped_later()? {
+            rows.set_flag(&old.resource, "deletes", false)?;
+        }
+    }
+
+    // No undo forgets an object that a later run has created.
+    for new in present.by_address.values().filter(|object| !undone.is_of_module(object)) {
+        if !new.is_later || !new.is_created || new.claims.is_empty() || is_changed(new) {
+            continue;
+        }
+        match earlier.find(new) {
+            Some(old) if old.resource == new.resource => {
+                rows.set_flag(&new.resource, "is_created", true)?
+            }
+            None if rows.is_free(&new.resource)? => rows.put_back(&new.resource, &new.resource)?,
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 /// The rows of one owner in all tables of resources.
@@ -195,11 +295,21 @@ impl Rows<'_> {
         })
     }
 
-    fn edit_removal(&self, resource: &ResourceId, expression: &str) -> rusqlite::Result<()> {
+    /// Sets a member of the record's `removal`.
+    fn set_flag(&self, resource: &ResourceId, name: &str, value: bool) -> rusqlite::Result<()> {
         let sql = format!(
-            "UPDATE recorded SET removal = {expression} WHERE owner = ?1 AND resource = ?2"
+            "UPDATE recorded SET removal = json_set(coalesce(removal, '{{}}'), '$.{name}', json('{value}')) WHERE owner = ?1 AND resource = ?2"
         );
         self.connection.execute(&sql, params![self.owner, resource.to_string()]).map(drop)
+    }
+
+    /// Returns true if the last change that `run` has made to the record has not deleted it.
+    fn was_on_record_after(&self, run: &RunId, resource: &ResourceId) -> rusqlite::Result<bool> {
+        let sql = "SELECT coalesce((SELECT statement LIKE 'DELETE%' FROM inverse WHERE run = ?1 AND resource = ?2 \
+                   AND (statement LIKE 'DELETE FROM recorded%' OR statement LIKE 'INSERT OR REPLACE INTO recorded%') \
+                   ORDER BY sequence DESC LIMIT 1), 0)";
+        self.connection
+            .query_row(sql, params![run.as_str(), resource.to_string()], |row| row.get(0))
     }
 
     fn is_free(&self, resource: &ResourceId) -> rusqlite::Result<bool> {

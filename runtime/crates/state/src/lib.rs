@@ -69,7 +69,7 @@ pub use database::{CheckedPages, check_format};
 pub use disown::{ClaimHolding, DisownResult, Disowning, HeldClaim};
 pub use error::StoreError;
 pub use intents::{OpenIntent, OpenWork};
-pub use later_records::UndoneRun;
+pub use later_records::{UndoneObject, UndoneRun};
 pub use origin::{StateOrigin, machine};
 pub use recorded::DroppedPart;
 pub use runs::{MAX_STORED_RUNS, Receipt, RunEnding, RunKind, RunRecord, RunStart};

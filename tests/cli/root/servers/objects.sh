@@ -274,6 +274,15 @@ scenario() {
     site 'q a one 3001' 'r b one 3001'; exits 0 apply
     exits 0 undo; site 'k k one 3001'; exits 0 apply; [ ! -e 3001/a ]
 
+    : An undo that restores only some objects forgets none.
+    begin; site 'p bob one 3001'; exits 0 apply
+    site 'p eve one 3001' 'q ada one 3001' 'r bob one 3001'; echo '[ $1 != PUT/eve ]' > hook; exits 1 apply --undo-on-failure
+    : > hook; site 'p eve one 3001' 'q ada one 3001'; exits 0 apply; [ ! -e 3001/bob ]
+    begin; site 'a a one 3001' 'k k one 3001'; exits 0 apply
+    site 'k k one 3001'; exits 0 apply
+    touch slow; exits 1 undo; rm slow
+    exits 3 apply; says 'no run is known to have created it'
+
     : No deletion believes new credentials that miss the object.
     for next in 'b b one 3001' 'a c one 3001'; do
         begin; site 'a a one 3001'; exits 0 apply

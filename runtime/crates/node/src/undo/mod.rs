@@ -36,7 +36,8 @@ use runtime_model::status::Rollback;
 use runtime_model::undo_limits::UndoLimits;
 use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
 use runtime_state::{
-    FingerprintKey, HeldClaim, MAX_STORED_RUNS, RunKind, StateView, Store, StoreError, UndoneRun,
+    FingerprintKey, HeldClaim, MAX_STORED_RUNS, RunKind, StateView, Store, StoreError,
+    UndoneObject, UndoneRun,
 };
 
 use self::policy::TodaysPolicy;
@@ -371,13 +372,9 @@ impl Work for Undoing<'_> {
         let undone = UndoneRun {
             run: target,
             owner,
+            objects: undone_objects(&undo, &left),
             left,
-            changed_resources: restored
-                .iter()
-                .filter(|resource| undo.declared_states(resource).is_empty())
-                .map(ToString::to_string)
-                .collect(),
-            changed_objects: changed_objects(&undo),
+            restored: restored.iter().map(ToString::to_string).collect(),
             disowned: disowned.into_iter().map(|held| held.claim).collect(),
             builtin_types: builtins.iter().map(|builtin| builtin.name).collect(),
         };
@@ -434,15 +431,34 @@ impl Work for Undoing<'_> {
     }
 }
 
-/// Returns the domain and key of each claim on an object that the undo has changed.
-fn changed_objects(undo: &Undo) -> BTreeSet<(String, String)> {
-    let mut claims = BTreeSet::new();
-    for step in undo.steps.iter().filter(|step| step.is_change()) {
-        claims.extend(step.claim.clone().map(|(domain, key)| (domain.to_owned(), key)));
-        let states = undo.declared_states(&step.resource);
-        claims.extend(states.iter().flat_map(|state| state.claims.clone()));
+/// Returns the result for each object with a step, by the domain and key of its claims. `left` has the resources that
+/// are not restored as a whole.
+fn undone_objects(
+    undo: &Undo,
+    left: &BTreeSet<String>,
+) -> BTreeMap<(String, String), UndoneObject> {
+    let mut objects = BTreeMap::new();
+    for step in &undo.steps {
+        if let (Some((domain, key)), true) = (&step.claim, step.is_change()) {
+            objects.insert(((*domain).to_owned(), key.clone()), UndoneObject::Restored);
+        }
+
+        for state in undo.declared_states(&step.resource) {
+            let result = match (left.contains(&step.resource), state.change == ChangeKind::Deletion)
+            {
+                (false, true) => UndoneObject::Recreated,
+                (false, false) => UndoneObject::Restored,
+                (true, true) if step.is_inverse => UndoneObject::MaybeRecreated,
+                (true, _) => UndoneObject::Left,
+            };
+            for claim in &state.claims {
+                // One run can delete an object and create another under its name. A doubt about either counts for both.
+                let known = objects.entry(claim.clone()).or_insert(result);
+                *known = result.max(*known);
+            }
+        }
     }
-    claims
+    objects
 }
 
 const AFTER_CANCELLATION: &str = "remove the cause, and run `runtime undo` again";
