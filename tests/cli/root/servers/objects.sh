@@ -283,6 +283,12 @@ scenario() {
     touch slow; exits 1 undo; rm slow
     exits 3 apply; says 'no run is known to have created it'
 
+    : A removal after a killed creation keeps the object of a stranger.
+    begin; site 'a a one 3001' 'k k one 3001'; exits 0 apply
+    rm 3001/a; echo '[ $1 != PUT/a ] || { pkill -9 -x runtime; false; }' > hook; exits 137 apply
+    : > hook; echo 90 one precious > 3001/a
+    site 'k k one 3001'; exits 3 apply; holds a 'one precious'
+
     : No deletion believes new credentials that miss the object.
     for next in 'b b one 3001' 'a c one 3001'; do
         begin; site 'a a one 3001'; exits 0 apply

@@ -315,6 +315,8 @@ impl ResourceTurn<'_> {
         let version = self.resolved.module().description().schema_version;
         let is_open = self.has_object_rules()
             && !self.is_replacement
+            // A removal would take the new record for that of a created object, and delete a stranger's.
+            && (!self.is_undeclared() || self.resolved.admitted().grant.builtin)
             && !self.recorded().is_some_and(|recorded| recorded.converged);
         let intended =
             self.row.interrupted_creation.as_ref().filter(|creation| {
