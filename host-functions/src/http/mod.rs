@@ -24,6 +24,7 @@ use ureq::http::{HeaderName, HeaderValue, Request};
 use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, TlsProvider, parse_pem};
 use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Error};
+use zeroize::Zeroizing;
 
 use crate::log::Level;
 use crate::secrets::text::GuestText;
@@ -243,6 +244,10 @@ impl HostContext {
         for text in request.texts() {
             let mut forms = self.encoded_secrets(text).ok()?;
             forms.extend(text.slots().filter_map(|slot| self.assets().secret(slot)));
+            // Only letters and digits of ASCII look the same in each encoding.
+            if forms.iter().any(|form| !form.is_ascii()) {
+                return None;
+            }
             for form in forms.iter().map(|form| without_escapes(form)) {
                 let mut parts = form.windows(SECRET_PART_BYTES);
                 if parts.any(|part| memmem::find(&bare, part).is_some()) {
@@ -276,7 +281,9 @@ impl HostContext {
         }
         let bare_answer = if sent.is_empty() { Vec::new() } else { without_escapes(answer) };
         Ok(sent.iter().any(|secret| {
-            memmem::find(answer, secret).is_some() || has_bare_secret(&bare_answer, secret)
+            memmem::find(answer, secret).is_some()
+                || has_bare_secret(&bare_answer, secret)
+                || has_json_secret(answer, secret)
         }))
     }
 
@@ -303,6 +310,25 @@ fn has_bare_secret(bare_answer: &[u8], secret: &[u8]) -> bool {
     [without_escapes(secret), alphanumerics.map(u8::to_ascii_lowercase).collect()]
         .iter()
         .any(|bare| bare.len() >= MIN_SECRET_BYTES && memmem::find(bare_answer, bare).is_some())
+}
+
+/// Returns true if `answer` has `secret` with the escapes that JSON has for control characters and other scripts.
+fn has_json_secret(answer: &[u8], secret: &[u8]) -> bool {
+    let Ok(text) = str::from_utf8(secret) else { return false };
+    if !text.contains(|c: char| c.is_control() || !c.is_ascii()) {
+        return false;
+    }
+
+    let quoted = Zeroizing::new(serde_json::Value::from(text).to_string());
+    let mut ascii = Zeroizing::new(String::new());
+    for unit in quoted[1..quoted.len() - 1].encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(byte) if byte.is_ascii() => ascii.push(byte.to_ascii_lowercase().into()),
+            _ => ascii.push_str(&format!("\\u{unit:04x}")),
+        }
+    }
+    memmem::find(answer, &quoted.as_bytes()[1..quoted.len() - 1]).is_some()
+        || memmem::find(&answer.to_ascii_lowercase(), ascii.as_bytes()).is_some()
 }
 
 /// Returns the ASCII letters and digits of `text` in lower case, without those of `%XX`, `\uXXXX`
@@ -334,6 +360,15 @@ mod tests {
         for answer in ["long%2541se%26ab%3Bcret", "long%41se&ab;cret"] {
             let bare_answer = super::without_escapes(answer.as_bytes());
             assert!(super::has_bare_secret(&bare_answer, b"long%41se&ab;cret"), "{answer}");
+        }
+    }
+
+    #[test]
+    fn json_does_not_hide_a_secret() {
+        for (secret, answer) in
+            [("Пароль\"", r#"["\u041F\u0430\u0440\u043e\u043b\u044c\""]"#), ("a\tb", r#""a\tb""#)]
+        {
+            assert!(super::has_json_secret(answer.as_bytes(), secret.as_bytes()), "{answer}");
         }
     }
 
