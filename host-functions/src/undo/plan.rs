@@ -360,14 +360,16 @@ impl Undo {
         }
     }
 
-    /// Keeps all changes of each resource with an object that `is_disowned`, by domain and key.
-    pub fn keep_disowned_objects(&mut self, is_disowned: impl Fn(&str, &str) -> bool) {
+    /// Keeps all changes of each resource with an object that `is_disowned`, by its address, domain and key.
+    pub fn keep_disowned_objects(&mut self, is_disowned: impl Fn(&str, &str, &str) -> bool) {
         let has_disowned_object = |step: &&UndoStep| {
             let states = self.log.declared.get(&step.resource).into_iter().flatten();
-            step.claim.as_ref().is_some_and(|(domain, key)| is_disowned(domain, key))
+            step.claim
+                .as_ref()
+                .is_some_and(|(domain, key)| is_disowned(&step.resource, domain, key))
                 || states
                     .flat_map(|state| &state.claims)
-                    .any(|(domain, key)| is_disowned(domain, key))
+                    .any(|(domain, key)| is_disowned(&step.resource, domain, key))
         };
         let resources: BTreeSet<_> = self
             .steps

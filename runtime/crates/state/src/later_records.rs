@@ -167,37 +167,44 @@ fn merge_objects_of_modules(
 ) -> rusqlite::Result<()> {
     use UndoneObject::{Left, MaybeRecreated, Recreated, Restored};
 
+    // A failed or killed creation leaves a record, and perhaps no step that names its object.
+    let result_for = |new: &RecordedObject| {
+        let is_left = !new.is_converged || undone.left.contains(&new.resource.to_string());
+        undone.result_for(new).or((new.is_of_run && is_left).then_some(Left))
+    };
+
     for old in earlier.by_address.values().filter(|object| undone.is_of_module(object)) {
         let address = &old.resource;
-        match (present.find(old), undone.result_for(old)) {
+        let is_same = |new: &&RecordedObject| new.inputs == old.inputs;
+        let new = present.find(old).or(present.by_address.get(address).filter(is_same));
+        match (new, undone.result_for(old).or_else(|| result_for(new?))) {
             (None, _) if undone.is_disowned(old) => rows.delete(address)?,
             (None, Some(Left)) => rows.delete(address)?,
             (None, Some(Recreated)) => {}
-            (None, Some(MaybeRecreated)) => rows.set_flag(address, "is_created", false)?,
+            (_, Some(MaybeRecreated)) => rows.set_flag(address, "is_created", false)?,
             // A run has let go of the object. A manifest that declares it again says anew whether to delete it.
             (None, _) => rows.set_flag(address, "deletes", false)?,
             (Some(new), Some(Restored | Recreated)) if new.is_later => {
                 rows.set_flag(address, "deletes", new.deletes)?;
             }
             (Some(_), Some(Restored | Recreated)) => {}
-            (Some(new), None) if !new.is_later => {}
+            // An earlier undo may have given the object a new id.
+            (Some(new), None) if !new.is_later => rows.copy_outputs(&new.resource, address)?,
+            (Some(new), _) if new.claims != old.claims => {}
             (Some(new), None | Some(Left)) => rows.put_back(&new.resource, address)?,
-            // The present record may be that of its absence.
-            (Some(new), Some(MaybeRecreated)) if new.is_created => {
-                rows.put_back(&new.resource, address)?
-            }
-            (Some(_), Some(MaybeRecreated)) => rows.set_flag(address, "is_created", false)?,
         }
     }
 
     for new in present.by_address.values().filter(|object| undone.is_of_module(object)) {
-        let is_only_found = new.is_of_run && new.is_converged && !new.is_created;
-        let stays = match undone.result_for(new) {
+        let stays = match result_for(new) {
             Some(Restored | Recreated) => false,
             Some(MaybeRecreated | Left) => true,
-            None => !is_only_found,
+            None => new.is_created || !new.is_of_run,
         };
-        if stays && earlier.find(new).is_none() {
+        // After a failed replacement, a record of the old object has the claim of the new one.
+        let is_old_object =
+            || earlier.by_address.get(&new.resource).is_some_and(|old| old.inputs == new.inputs);
+        if stays && earlier.find(new).is_none() && !is_old_object() {
             rows.put_back(&new.resource, &rows.free_address(&new.resource)?)?;
         }
     }
@@ -293,6 +300,14 @@ impl Rows<'_> {
             let addresses = params![self.owner, from.to_string(), to.to_string()];
             self.connection.execute(&sql, addresses).map(drop)
         })
+    }
+
+    fn copy_outputs(&self, from: &ResourceId, to: &ResourceId) -> rusqlite::Result<()> {
+        let sql = "UPDATE recorded SET outputs = (SELECT outputs FROM copied_recorded WHERE resource = ?2) \
+                   WHERE owner = ?1 AND resource = ?3";
+        self.connection
+            .execute(sql, params![self.owner, from.to_string(), to.to_string()])
+            .map(drop)
     }
 
     /// Sets a member of the record's `removal`.

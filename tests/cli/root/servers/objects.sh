@@ -289,6 +289,15 @@ scenario() {
     : > hook; echo 90 one precious > 3001/a
     site 'k k one 3001'; exits 3 apply; holds a 'one precious'
 
+    : Nor does a rollback forget an object whose creation got no answer.
+    begin; site 'a a one 3001'; touch slow; exits 1 apply --undo-on-failure; rm slow
+    site 'k k one 3001'; exits 3 apply
+
+    : An object that an undo has created again is ours, also after a shift of the addresses.
+    begin; site 'p a one 3001' 'q b one 3001'; exits 0 apply
+    site 'p b one 3001'; exits 0 apply; exits 0 undo
+    exits 0 apply; [ ! -e 3001/a ]
+
     : No deletion believes new credentials that miss the object.
     for next in 'b b one 3001' 'a c one 3001'; do
         begin; site 'a a one 3001'; exits 0 apply

@@ -17,11 +17,12 @@ use std::path::PathBuf;
 use host_access::objects::Domain;
 use host_base::undo_log::LogSettings;
 use host_functions::undo::{
-    ChangeKind, Log, Revocation, StepCommand, StepEffect, Undo, UndoCause, UndoPass, UndoStep,
+    ChangeKind, DeclaredState, Log, Revocation, StepCommand, StepEffect, Undo, UndoCause, UndoPass,
+    UndoStep,
 };
 use runtime_model::author::RunAuthor;
 use runtime_model::canonical;
-use runtime_model::catalog::Catalog;
+use runtime_model::catalog::{Catalog, ClaimedObject};
 use runtime_model::confirm::ConfirmMode;
 use runtime_model::digest::{BundleDigest, CatalogDigest};
 use runtime_model::error::ErrorKind;
@@ -47,6 +48,7 @@ use crate::context::RunContext;
 use crate::error::NodeError;
 use crate::namesakes::{ApiObject, ObjectsOfOthers};
 use crate::request::NodeRequest;
+use crate::resolve::with_own_slots;
 use crate::review::user_of_run;
 use crate::rollbacks;
 use crate::run::{Work, run};
@@ -372,7 +374,7 @@ impl Work for Undoing<'_> {
         let undone = UndoneRun {
             run: target,
             owner,
-            objects: undone_objects(&undo, &left),
+            objects: undone_objects(&undo, &left, selection.interrupted.is_some()),
             left,
             restored: restored.iter().map(ToString::to_string).collect(),
             disowned: disowned.into_iter().map(|held| held.claim).collect(),
@@ -396,11 +398,16 @@ impl Work for Undoing<'_> {
                 && let Some(declared) = undo.declared_states(resource).first()
                 && let Some(object) =
                     drift::ChangedObject::load(&session.context, state_dir, resource, declared)
-                && let Some(record) =
-                    store.view().recorded(owner, object.id()).map_err(unfinished)?
-                && let Some(outputs) = object.new_outputs(&record, &recreated)
+                && let address = holder(store.view(), owner, declared).map_err(unfinished)?
+                && let address = address.as_ref().unwrap_or(object.id())
+                && let Some(mut record) =
+                    store.view().recorded(owner, address).map_err(unfinished)?
             {
-                store.set_outputs(owner, object.id(), &outputs).map_err(unfinished)?;
+                // The deletion of an old object had an address of its own, and only its secrets are in the log.
+                record.inputs = with_own_slots(record.inputs, object.id());
+                if let Some(outputs) = object.new_outputs(&record, &recreated) {
+                    store.set_outputs(owner, address, &outputs).map_err(unfinished)?;
+                }
             }
         }
         UndoLogs::end_undo(&log_directory, is_complete && !keeps_access).map_err(unfinished)?;
@@ -436,6 +443,7 @@ impl Work for Undoing<'_> {
 fn undone_objects(
     undo: &Undo,
     left: &BTreeSet<String>,
+    was_killed: bool,
 ) -> BTreeMap<(String, String), UndoneObject> {
     let mut objects = BTreeMap::new();
     for step in &undo.steps {
@@ -448,7 +456,9 @@ fn undone_objects(
             {
                 (false, true) => UndoneObject::Recreated,
                 (false, false) => UndoneObject::Restored,
-                (true, true) if step.is_inverse => UndoneObject::MaybeRecreated,
+                (true, true) if step.is_inverse && (was_killed || step.has_failed()) => {
+                    UndoneObject::MaybeRecreated
+                }
                 (true, _) => UndoneObject::Left,
             };
             for claim in &state.claims {
@@ -459,6 +469,19 @@ fn undone_objects(
         }
     }
     objects
+}
+
+/// Returns the resource that now claims an object which the run has deleted.
+fn holder(
+    view: &StateView,
+    owner: &OwnerName,
+    state: &DeclaredState,
+) -> Result<Option<ResourceId>, StoreError> {
+    let (ChangeKind::Deletion, [(domain, key)]) = (state.change, &state.claims[..]) else {
+        return Ok(None);
+    };
+    let object = ClaimedObject { domain: domain.clone(), key: key.as_str().into() };
+    Ok(view.holdings(Some(owner), Some(&object))?.pop().map(|holding| holding.held.resource))
 }
 
 const AFTER_CANCELLATION: &str = "remove the cause, and run `runtime undo` again";
@@ -849,14 +872,18 @@ impl<'l> Selection<'l> {
 
         if self.cause != UndoCause::LockOut {
             let disowned = view.disowned_claims(None, Some(&self.target.header.run))?;
-            undo.keep_disowned_objects(|domain, key| {
-                disowned.iter().any(|HeldClaim { claim, .. }| {
+            undo.keep_disowned_objects(|address, domain, key| {
+                disowned.iter().any(|HeldClaim { resource, claim }| {
+                    // After a failed replacement, the resource has the old object and the claim of the new one.
+                    let is_of_resource =
+                        claim.is_in_own_domain() && resource.to_string() == address;
                     let is_in_tree = claim
                         .key
                         .0
                         .strip_suffix(b"/**")
                         .is_some_and(|tree| host_access::is_beneath(key.as_bytes(), tree));
-                    claim.domain == domain && (claim.key.to_string() == key || is_in_tree)
+                    claim.domain == domain
+                        && (claim.key.to_string() == key || is_in_tree || is_of_resource)
                 })
             });
         }
