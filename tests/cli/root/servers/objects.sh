@@ -298,6 +298,10 @@ scenario() {
     site 'p b one 3001'; exits 0 apply; exits 0 undo
     exits 0 apply; [ ! -e 3001/a ]
 
+    : A new name does not hide an object whose id is unknown.
+    begin; site 'a a one 3001'; exits 0 apply; echo 90 one - > 3001/a
+    site 'a b one 3001'; exits 1 apply; says 'under the old name'
+
     : No deletion believes new credentials that miss the object.
     for next in 'b b one 3001' 'a c one 3001'; do
         begin; site 'a a one 3001'; exits 0 apply

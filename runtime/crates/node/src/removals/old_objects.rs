@@ -256,7 +256,9 @@ pub(crate) fn renames_left_to_rules(
 
         if is_respelled
             || is_as_recorded
-            || (!recorded.converged && interrupted.contains_key(&resource.id))
+            || (!recorded.converged
+                && interrupted.contains_key(&resource.id)
+                && !admitted.modules[&resource.id.type_name].is_for_api())
             || (desired["ensure"] != ABSENT
                 && comparison.relocating(&last, &desired).is_ok_and(|changes| !changes.is_empty()))
         {

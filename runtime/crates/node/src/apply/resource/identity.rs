@@ -169,7 +169,8 @@ impl ResourceTurn<'_> {
     /// Records an object of an API before its creation, because a server may create it and still answer with an error.
     /// A removal is then stuck, and does not forget the object. Returns false if there is no need.
     pub(super) fn record_before_creation(&self) -> Result<bool, JournalError> {
-        let has_record = self.replaced.is_none() && self.own_record().is_some();
+        let has_record = self.replaced.is_none()
+            && self.own_record().is_some_and(|recorded| recorded.removal.deletes);
         if self.report.action != Action::Create
             || has_record
             || !is_deletable_by_api(Some(self.resolved.admitted()), self.resolved.claims())
@@ -271,7 +272,7 @@ impl ResourceTurn<'_> {
     }
 
     /// Returns true if the declaration has the place and all identity attributes of the record, whatever its `ensure` is.
-    fn has_recorded_identity(&self) -> bool {
+    pub(super) fn has_recorded_identity(&self) -> bool {
         let Some(recorded) = self.recorded() else { return false };
         let last = self.recorded_desired_state(recorded).json();
         let desired = self.resolved.desired.json();

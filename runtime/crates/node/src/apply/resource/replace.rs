@@ -46,6 +46,19 @@ impl ResourceTurn<'_> {
         self.found_id = self.id_found_by(result);
         let action = needed.map_or(Action::Unchanged, |needed| needed.action);
 
+        // An undo or a failed creation may have left our own object with an id that no record has.
+        if matches!(object, RecordedObject::Other)
+            && self.resolved.admitted().is_for_api()
+            && self.recorded().is_some_and(|recorded| recorded.removal.deletes)
+            && !self.has_recorded_identity()
+        {
+            let message =
+                "the object under the old name has another id than the recorded one".to_owned();
+            let hint = "if a run has created it, apply the old name once with `meta { adopt = true }`; \
+                        otherwise give the resource up with `runtime disown`";
+            return Err(self.refusal(message, hint));
+        }
+
         let (relocating, is_same_claim) = self.relocating_changes(&object)?;
         let is_other = self.finds_other_object(&object, result)
             || (self.replaced.is_some() && needed.is_some() && action != Action::Create);
