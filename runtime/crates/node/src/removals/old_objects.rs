@@ -259,7 +259,7 @@ pub(crate) fn renames_left_to_rules(
             || (!recorded.converged
                 && interrupted.contains_key(&resource.id)
                 && !admitted.modules[&resource.id.type_name].is_for_api())
-            || (desired["ensure"] != ABSENT
+            || (!may_be_absent(&resource.state, &desired)
                 && comparison.relocating(&last, &desired).is_ok_and(|changes| !changes.is_empty()))
         {
             resources.insert(resource.id.clone());
@@ -273,6 +273,17 @@ pub(crate) fn renames_left_to_rules(
         }
     }
     Ok(resources)
+}
+
+/// A resource that the node may find absent replaces nothing, so its old object needs a removal of its own.
+fn may_be_absent(state: &CatalogState, desired: &Json) -> bool {
+    let mut own = state.deferred_parts().into_iter().filter(|(block, _)| block.is_none());
+    desired["ensure"] == ABSENT
+        || own.any(|(_, attributes)| {
+            attributes
+                .get("ensure")
+                .is_some_and(|value| !matches!(value.kind, ExpressionKind::Literal(_)))
+        })
 }
 
 /// Returns `last` with the values that the catalog has for a deferred state. They include all that
