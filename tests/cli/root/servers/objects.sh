@@ -302,6 +302,10 @@ scenario() {
     begin; site 'a a one 3001'; exits 0 apply; echo 90 one - > 3001/a
     site 'a b one 3001'; exits 1 apply; says 'under the old name'
 
+    : To adopt a new name deletes no stranger under the old name.
+    begin; echo 90 one precious > 3001/a; site 'a a one 3001'; exits 0 apply
+    site 'a b one 3001'; sed -i 's/^text.*/&\nmeta { adopt = true }/' site.hcl; exits 1 apply; holds a 'one precious'
+
     : No deletion believes new credentials that miss the object.
     for next in 'b b one 3001' 'a c one 3001'; do
         begin; site 'a a one 3001'; exits 0 apply

@@ -294,8 +294,14 @@ impl ResourceTurn<'_> {
         self.report.changes = changes;
 
         let recorded = if is_relocation { self.recorded() } else { self.own_record() };
-        let is_foreign = !self.resolved.resource().adopts
-            && !recorded.is_some_and(|recorded| recorded.removal.is_created);
+        let is_created = recorded.is_some_and(|recorded| recorded.removal.is_created);
+        // `adopt` is about the object that the resource names now.
+        if is_relocation && !is_created && !self.resolved.admitted().grant.builtin {
+            let hint = "apply its old name once with `meta { adopt = true }`, or keep it with `runtime disown`";
+            let why = "no run of this node created it";
+            return Err(self.replacement_refusal(&self.report.changes, why, hint));
+        }
+        let is_foreign = !self.resolved.resource().adopts && !is_created;
         self.check_replacement(
             self.report.changes.iter().map(|change| &change.attribute),
             is_foreign,
