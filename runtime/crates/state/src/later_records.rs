@@ -169,8 +169,9 @@ fn merge_objects_of_modules(
 
     // A failed or killed creation leaves a record, and perhaps no step that names its object.
     let result_for = |new: &RecordedObject| {
-        let is_left = !new.is_converged || undone.left.contains(&new.resource.to_string());
-        undone.result_for(new).or((new.is_of_run && is_left).then_some(Left))
+        let is_left =
+            (new.is_of_run && !new.is_converged) || undone.left.contains(&new.resource.to_string());
+        undone.result_for(new).or(is_left.then_some(Left))
     };
 
     for old in earlier.by_address.values().filter(|object| undone.is_of_module(object)) {
