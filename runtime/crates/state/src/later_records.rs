@@ -189,8 +189,7 @@ fn merge_objects_of_modules(
                 rows.set_flag(address, "deletes", new.deletes)?;
             }
             (Some(_), Some(Restored | Recreated)) => {}
-            // An earlier undo may have given the object a new id.
-            (Some(new), None) if !new.is_later => rows.copy_outputs(&new.resource, address)?,
+            (Some(new), None) if !new.is_later => {}
             (Some(new), _) if new.claims != old.claims => {}
             (Some(new), None | Some(Left)) => rows.put_back(&new.resource, address)?,
         }
@@ -301,14 +300,6 @@ impl Rows<'_> {
             let addresses = params![self.owner, from.to_string(), to.to_string()];
             self.connection.execute(&sql, addresses).map(drop)
         })
-    }
-
-    fn copy_outputs(&self, from: &ResourceId, to: &ResourceId) -> rusqlite::Result<()> {
-        let sql = "UPDATE recorded SET outputs = (SELECT outputs FROM copied_recorded WHERE resource = ?2) \
-                   WHERE owner = ?1 AND resource = ?3";
-        self.connection
-            .execute(sql, params![self.owner, from.to_string(), to.to_string()])
-            .map(drop)
     }
 
     /// Sets a member of the record's `removal`.

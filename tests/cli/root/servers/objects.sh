@@ -306,6 +306,11 @@ scenario() {
     begin; echo 90 one precious > 3001/a; site 'a a one 3001'; exits 0 apply
     site 'a b one 3001'; sed -i 's/^text.*/&\nmeta { adopt = true }/' site.hcl; exits 1 apply; holds a 'one precious'
 
+    : The undo of an adoption gives the object of a stranger up again.
+    begin; site 'a a one 3001' 'k k one 3001'; exits 0 apply; echo 90 one precious > 3001/a
+    site 'a a one 3001' 'k k two 3001'; sed -i '0,/^text.*/s//&\nmeta { adopt = true }/' site.hcl; exits 0 apply
+    exits 0 undo; site 'k k one 3001'; exits 3 apply; holds a 'one precious'
+
     : No deletion believes new credentials that miss the object.
     for next in 'b b one 3001' 'a c one 3001'; do
         begin; site 'a a one 3001'; exits 0 apply
