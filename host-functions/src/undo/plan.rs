@@ -310,6 +310,11 @@ impl Undo {
         self.log.declared.get(resource).map_or(&[], Vec::as_slice)
     }
 
+    /// Returns the states of all resources, also of those that a killed undo has finished.
+    pub fn all_declared_states(&self) -> impl Iterator<Item = &DeclaredState> {
+        self.log.declared.values().flatten()
+    }
+
     /// Keeps each object that only its module can read, unless `compare` finds it unchanged.
     pub fn keep_drifted_objects(
         &mut self,

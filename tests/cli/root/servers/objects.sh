@@ -311,6 +311,12 @@ scenario() {
     site 'a a one 3001' 'k k two 3001'; sed -i '0,/^text.*/s//&\nmeta { adopt = true }/' site.hcl; exits 0 apply
     exits 0 undo; site 'k k one 3001'; exits 3 apply; holds a 'one precious'
 
+    : A killed undo forgets no object that it has created again.
+    begin; site 'a a one 3001' 'b b one 3001' 'k k one 3001'; exits 0 apply
+    site 'k k one 3001'; exits 0 apply
+    echo '[ -e 3001/a -o -e 3001/b ] || exit 0; : > hook; pkill -9 -x runtime; false' > hook; exits 137 undo
+    exits 3 apply; says 'no run is known to have created it'
+
     : No deletion believes new credentials that miss the object.
     for next in 'b b one 3001' 'a c one 3001'; do
         begin; site 'a a one 3001'; exits 0 apply

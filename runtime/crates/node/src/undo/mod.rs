@@ -468,6 +468,14 @@ fn undone_objects(
             }
         }
     }
+
+    // The steps that a killed undo has finished are no longer listed.
+    let deleted = undo
+        .all_declared_states()
+        .filter(|state| was_killed && state.change == ChangeKind::Deletion);
+    for claim in deleted.flat_map(|state| &state.claims) {
+        objects.entry(claim.clone()).or_insert(UndoneObject::MaybeRecreated);
+    }
     objects
 }
 
