@@ -167,10 +167,10 @@ impl ResourceTurn<'_> {
     }
 
     /// Records an object of an API before its creation, because a server may create it and still answer with an error.
-    /// A removal is then stuck, and does not forget the object. Returns false if there is no need.
+    /// A removal is then stuck, and does not forget the object. Returns true if the object had no record before.
     pub(super) fn record_before_creation(&self) -> Result<bool, JournalError> {
-        let has_record = self.replaced.is_none()
-            && self.own_record().is_some_and(|recorded| recorded.removal.deletes);
+        let earlier = if self.replaced.is_none() { self.own_record() } else { None };
+        let has_record = earlier.is_some_and(|recorded| recorded.removal.deletes);
         if self.report.action != Action::Create
             || has_record
             || !is_deletable_by_api(Some(self.resolved.admitted()), self.resolved.claims())
@@ -178,14 +178,16 @@ impl ResourceTurn<'_> {
             return Ok(false);
         }
 
+        // The earlier id still tells our object from that of a stranger.
+        let outputs = earlier.and_then(|recorded| recorded.outputs.clone());
         let mut record =
-            ResourceRecord { secrets: None, converged: false, ..self.record(None, None) };
+            ResourceRecord { secrets: None, converged: false, ..self.record(outputs, None) };
         if !record.removal.deletes {
             return Ok(false);
         }
         record.removal.is_created = false;
         self.run.journal().keep(&self.run.owner, self.resolved.id(), record)?;
-        Ok(true)
+        Ok(earlier.is_none())
     }
 
     /// Returns true if a new check shows that a failed creation has left no object.
