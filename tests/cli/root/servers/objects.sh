@@ -317,6 +317,11 @@ scenario() {
     echo '[ -e 3001/a -o -e 3001/b ] || exit 0; : > hook; pkill -9 -x runtime; false' > hook; exits 137 undo
     exits 3 apply; says 'no run is known to have created it'
 
+    : A failed creation does not put the id of a stranger in place of the recorded one.
+    begin; site 'a a one 3001'; exits 0 apply
+    rm 3001/a; echo 'echo 90 one precious > 3001/a; exit 4' > hook; exits 1 apply
+    : > hook; site 'a a two 3001'; exits 1 apply; holds a 'one precious'
+
     : No deletion believes new credentials that miss the object.
     for next in 'b b one 3001' 'a c one 3001'; do
         begin; site 'a a one 3001'; exits 0 apply

@@ -336,6 +336,12 @@ impl ResourceTurn<'_> {
         intended: CanonicalJson,
         is_created: bool,
     ) -> Result<(), JournalError> {
+        // Anybody can create such an object at a server. With its id on record, later runs would change it.
+        let is_for_api = self.resolved.admitted().is_for_api();
+        if is_for_api && self.selectors().stable_id.is_some() {
+            return Ok(());
+        }
+
         let mut record = ResourceRecord { inputs: intended, ..self.record(None, None) };
         match self.check_intended(&record).await {
             Some(InSyncReading { outputs, observed, .. })
@@ -345,6 +351,7 @@ impl ResourceTurn<'_> {
                     .is_none_or(|id| Some(id) != self.recorded_id()) =>
             {
                 record = ResourceRecord { inputs: record.inputs, ..self.record(outputs, observed) };
+                record.converged = !is_for_api;
                 record.removal.is_created = is_created || self.resolved.resource().adopts;
                 self.warn(if is_created {
                     "the object counts as created, since it is as the failed creation intended it"
