@@ -199,7 +199,8 @@ fn merge_objects_of_modules(
         let stays = match result_for(new) {
             Some(Restored | Recreated) => false,
             Some(MaybeRecreated | Left) => true,
-            None => new.is_created || !new.is_of_run,
+            // The run has only found or adopted such an object.
+            None => !new.is_of_run,
         };
         // After a failed replacement, a record of the old object has the claim of the new one.
         let is_old_object =

@@ -311,6 +311,11 @@ scenario() {
     site 'a a one 3001' 'k k two 3001'; sed -i '0,/^text.*/s//&\nmeta { adopt = true }/' site.hcl; exits 0 apply
     exits 0 undo; site 'k k one 3001'; exits 3 apply; holds a 'one precious'
 
+    : So does the undo of an adoption by a new resource.
+    begin; echo 90 one precious > 3001/a; site 'k k one 3001'; exits 0 apply
+    site 'a a one 3001' 'k k two 3001'; sed -i '0,/^text.*/s//&\nmeta { adopt = true }/' site.hcl; exits 0 apply
+    exits 0 undo; site 'k k one 3001'; exits 0 apply; holds a 'one precious'
+
     : A killed undo forgets no object that it has created again.
     begin; site 'a a one 3001' 'b b one 3001' 'k k one 3001'; exits 0 apply
     site 'k k one 3001'; exits 0 apply
