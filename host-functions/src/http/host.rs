@@ -84,7 +84,9 @@ impl wit::Host for HostContext {
         self.record_action(UndoAction::has_sent(&access.subject))?;
         self.mark_change();
         let response = self.exchange(&agent, &request)?;
-        self.refused_requests += u64::from((400..500).contains(&response.status));
+        // A proxy also answers with "Request Timeout" while its server is still at work.
+        let is_refused = (400..500).contains(&response.status) && response.status != 408;
+        self.refused_requests += u64::from(is_refused);
         Ok(response)
     }
 }

@@ -11,6 +11,7 @@
 )]
 
 pub mod admission;
+mod api_objects;
 mod apply;
 mod cache_files;
 mod claims;

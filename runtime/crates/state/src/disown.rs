@@ -7,6 +7,7 @@ use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use rusqlite::{Row, params};
 use serde::{Deserialize, Serialize};
 
+use super::api_objects::ApiObjectId;
 use super::batch::Batch;
 use super::error::StoreError;
 use super::intents::OpenIntent;
@@ -158,7 +159,21 @@ impl StateView {
         if let Some(open) = self.open_intents(Some(owner))?.into_iter().find(is_lost) {
             return Err(StoreError::Blocked { resource: open.resource, intent: open.intent });
         }
-        let forgotten = self.recorded_of(owner)?.into_keys().filter(concerns).collect();
+        // After a failed rename, the record of an API object is with a resource that claims another one.
+        let is_disowned = |id: &ApiObjectId| object.as_ref().is_none_or(|object| id.is(object));
+        let mut recorded = self.recorded_of(owner)?;
+        recorded.retain(|resource, record| {
+            concerns(resource) || record.removal.api_object.as_deref().is_some_and(is_disowned)
+        });
+        let forgotten = recorded.into_keys().collect();
+
+        for (id, entry) in self.api_objects(owner, None)? {
+            let is_held = claims.iter().any(|held| held.claim == id.claim);
+            if entry.awaits_deletion() && is_disowned(&id) && !is_held {
+                claims.push(HeldClaim { resource: entry.resource, claim: id.claim });
+            }
+        }
+
         // After the disowning of a single object, its resource is still declared. It takes the
         // object again with the next version, and owes its refresh until then.
         let lapsed = if object.is_none() { self.open_obligations(owner)? } else { Vec::new() };
@@ -186,6 +201,7 @@ impl Store {
         if disowned.is_empty() && failed.is_empty() {
             return Ok(disowned);
         }
+        let listed = self.view().api_objects(owner, None)?;
         let mut batch = self.batch()?;
         let start = RunStart {
             author: None,
@@ -209,6 +225,9 @@ impl Store {
             )?;
         }
         forget(&batch, owner, &disowned.forgotten)?;
+        for id in listed.keys().filter(|id| object.as_ref().is_none_or(|object| id.is(object))) {
+            batch.forget_api_object(owner, id)?;
+        }
         for owed in &disowned.lapsed {
             batch.close_obligation(
                 owed.obligation,

@@ -220,7 +220,7 @@ fn open_rejects_other_format() {
     let mut batch = store.batch().unwrap();
     batch.intend(&run, &intention("file.a", 10)).unwrap();
     batch.commit().unwrap();
-    store.view.connection.pragma_update(None, "user_version", 10).unwrap();
+    store.view.connection.pragma_update(None, "user_version", 11).unwrap();
     simulate_crash(store);
     let before = look_at(&location.directory);
     for error in [
@@ -229,7 +229,7 @@ fn open_rejects_other_format() {
     ] {
         let text = error.to_string().replace(&*location.directory.to_string_lossy(), "STATE");
         insta::allow_duplicates! {
-            insta::assert_snapshot!(text, @"the state in `STATE` has format 10, but this program writes format 9, and cannot read it; it has 1 open changes and 0 pending refreshes");
+            insta::assert_snapshot!(text, @"the state in `STATE` has format 11, but this program writes format 10, and cannot read it; it has 1 open changes and 0 pending refreshes");
             insta::assert_snapshot!(error.hint().unwrap(), @"a newer version of `runtime` has written the state: upgrade this program, or see `runtime help upgrades`");
         }
     }

@@ -114,6 +114,7 @@ fn run_statements(
         Ok(())
     };
     restore_addresses()?;
+
     // Such a run may also have taken an object over under a new address. The undo changes that object, which is no drift.
     let taken_over = "UPDATE recorded SET observed = NULL \
                           WHERE run IN (SELECT run FROM runs WHERE sequence > (SELECT sequence FROM runs WHERE run = ?1)) \
@@ -121,6 +122,7 @@ fn run_statements(
                           AND EXISTS (SELECT 1 FROM claims, inverse WHERE inverse.run = ?1 AND instr(statement, quote(key)) \
                           AND (claims.owner, claims.resource) = (recorded.owner, recorded.resource))";
     connection.execute(taken_over, [run.as_str()])?;
+
     let read = || {
         let mut query = connection.prepare(
             "SELECT resource, statement FROM inverse WHERE run = ?1 ORDER BY sequence DESC",
@@ -148,9 +150,10 @@ impl Store {
     pub fn apply_inverse(&mut self, undone: &UndoneRun<'_>) -> Result<(), StoreError> {
         let batch = self.batch()?;
         let connection = batch.connection();
-        later_records::keep_around(connection, undone, |skipped| {
+        later_records::restore_and_merge(connection, undone, |skipped| {
             run_statements(connection, undone.run, skipped)
         })
+        .and_then(|()| crate::api_objects::correct_records(connection, undone.owner))
         .map_err(batch.failed("restore the earlier records"))?;
         batch.commit()
     }

@@ -36,8 +36,6 @@ pub enum UndoneObject {
     /// The run has deleted it, and the undo has created it again.
     Recreated,
     Left,
-    /// The run has deleted it, and a request of an undo may have created it again.
-    MaybeRecreated,
 }
 
 impl UndoneRun<'_> {
@@ -48,7 +46,7 @@ impl UndoneRun<'_> {
     }
 
     /// Returns true for an object that only its foreign module understands. Its one claim identifies it, whatever its address is.
-    fn is_of_module(&self, object: &RecordedObject) -> bool {
+    fn is_foreign(&self, object: &RecordedObject) -> bool {
         !object.claims.is_empty()
             && object.claims.iter().all(Claim::is_in_own_domain)
             && !self.builtin_types.contains(object.resource.type_name.as_str())
@@ -125,7 +123,7 @@ impl RecordedObjects {
 }
 
 /// Runs `restore`, which must skip the addresses that it gets, and then corrects the records that it has left.
-pub(crate) fn keep_around(
+pub(crate) fn restore_and_merge(
     connection: &Connection,
     undone: &UndoneRun<'_>,
     restore: impl FnOnce(&BTreeSet<String>) -> rusqlite::Result<()>,
@@ -137,14 +135,10 @@ pub(crate) fn keep_around(
     // The statements rebuild the records of these objects from nothing, so that no two objects mix at one address.
     let mut skipped = undone.left.clone();
     let mut types_of_modules = BTreeSet::new();
-    for object in present.by_address.values().filter(|object| undone.is_of_module(object)) {
+    for object in present.by_address.values().filter(|object| undone.is_foreign(object)) {
         rows.delete(&object.resource)?;
         types_of_modules.insert(object.resource.type_name.as_str());
     }
-    let in_doubt =
-        undone.objects.iter().filter(|(_, result)| **result == UndoneObject::MaybeRecreated);
-    types_of_modules
-        .extend(in_doubt.filter_map(|((domain, _), _)| Some(domain.split_once('/')?.0)));
     skipped.retain(|address| {
         address
             .parse()
@@ -165,7 +159,7 @@ fn merge_objects_of_modules(
     present: &RecordedObjects,
     earlier: &RecordedObjects,
 ) -> rusqlite::Result<()> {
-    use UndoneObject::{Left, MaybeRecreated, Recreated, Restored};
+    use UndoneObject::{Left, Recreated, Restored};
 
     // A failed or killed creation leaves a record, and perhaps no step that names its object.
     let result_for = |new: &RecordedObject| {
@@ -174,7 +168,7 @@ fn merge_objects_of_modules(
         undone.result_for(new).or(is_left.then_some(Left))
     };
 
-    for old in earlier.by_address.values().filter(|object| undone.is_of_module(object)) {
+    for old in earlier.by_address.values().filter(|object| undone.is_foreign(object)) {
         let address = &old.resource;
         let is_same = |new: &&RecordedObject| new.inputs == old.inputs;
         let new = present.find(old).or(present.by_address.get(address).filter(is_same));
@@ -182,7 +176,6 @@ fn merge_objects_of_modules(
             (None, _) if undone.is_disowned(old) => rows.delete(address)?,
             (None, Some(Left)) => rows.delete(address)?,
             (None, Some(Recreated)) => {}
-            (_, Some(MaybeRecreated)) => rows.set_flag(address, "is_created", false)?,
             // A run has let go of the object. A manifest that declares it again says anew whether to delete it.
             (None, _) => rows.set_flag(address, "deletes", false)?,
             (Some(new), Some(Restored | Recreated)) if new.is_later => {
@@ -195,18 +188,22 @@ fn merge_objects_of_modules(
         }
     }
 
-    for new in present.by_address.values().filter(|object| undone.is_of_module(object)) {
+    for new in present.by_address.values().filter(|object| undone.is_foreign(object)) {
         let stays = match result_for(new) {
             Some(Restored | Recreated) => false,
-            Some(MaybeRecreated | Left) => true,
+            Some(Left) => true,
             // The run has only found or adopted such an object.
             None => !new.is_of_run,
         };
         // After a failed replacement, a record of the old object has the claim of the new one.
         let is_old_object =
             || earlier.by_address.get(&new.resource).is_some_and(|old| old.inputs == new.inputs);
-        if stays && earlier.find(new).is_none() && !is_old_object() {
-            rows.put_back(&new.resource, &rows.free_address(&new.resource)?)?;
+        if stays
+            && earlier.find(new).is_none()
+            && !is_old_object()
+            && let Some(address) = rows.free_address(&new.resource)?
+        {
+            rows.put_back(&new.resource, &address)?;
         }
     }
     Ok(())
@@ -226,7 +223,7 @@ fn correct_other_objects(
 
     // No apply deletes an object that a run has let go of.
     let present_inputs: BTreeSet<_> = present.by_address.values().map(|new| &new.inputs).collect();
-    for old in earlier.by_address.values().filter(|object| !undone.is_of_module(object)) {
+    for old in earlier.by_address.values().filter(|object| !undone.is_foreign(object)) {
         if present.find(old).is_some() || present_inputs.contains(&old.inputs) {
             continue;
         }
@@ -244,7 +241,7 @@ fn correct_other_objects(
     }
 
     // No undo forgets an object that a later run has created.
-    for new in present.by_address.values().filter(|object| !undone.is_of_module(object)) {
+    for new in present.by_address.values().filter(|object| !undone.is_foreign(object)) {
         if !new.is_later || !new.is_created || new.claims.is_empty() || is_changed(new) {
             continue;
         }
@@ -325,15 +322,15 @@ impl Rows<'_> {
         self.connection.query_row(sql, params![self.owner, resource.to_string()], |row| row.get(0))
     }
 
-    /// Returns `wanted`, or an address that no manifest has if another object is recorded there.
-    fn free_address(&self, wanted: &ResourceId) -> rusqlite::Result<ResourceId> {
-        let group = wanted.split_key().map_or(wanted.clone(), |(group, _)| group);
+    /// Returns `usual`, or an address that no manifest has if another object is recorded there.
+    fn free_address(&self, usual: &ResourceId) -> rusqlite::Result<Option<ResourceId>> {
+        let group = usual.split_key().map_or(usual.clone(), |(group, _)| group);
         let others = (1..).map_while(|number| group.instance(&format!("later {number}")).ok());
-        for address in std::iter::once(wanted.clone()).chain(others) {
+        for address in std::iter::once(usual.clone()).chain(others) {
             if self.is_free(&address)? {
-                return Ok(address);
+                return Ok(Some(address));
             }
         }
-        Ok(wanted.clone())
+        Ok(None)
     }
 }

@@ -16,6 +16,7 @@
 
 /// Admission of a bundle: conflicts between owners, and the change of claims to a new version.
 mod admission;
+mod api_objects;
 /// Write transaction for intents, obligations and recorded state.
 mod batch;
 /// Overlap of claims, without the database.
@@ -63,6 +64,7 @@ pub(crate) mod hazard_tests;
 mod tests;
 
 pub use admission::{Admission, OldObjects, ResourceClaims, StoredDeclaration};
+pub use api_objects::{ApiObjectEntry, ApiObjectId, ApiObjectStatus, ApiObjects};
 pub(crate) use batch::Batch;
 pub use claims::{ClaimConflict, ClaimConflicts, MAX_CONFLICTS};
 pub use database::{CheckedPages, check_format};

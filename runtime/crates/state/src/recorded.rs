@@ -104,10 +104,11 @@ impl StateView {
         })
     }
 
-    /// Returns true if a record names the component with this hexadecimal digest, or one that an
-    /// undo can bring back.
+    /// Returns true if a record or an interrupted change names the component with this hexadecimal digest. A record that an
+    /// undo can bring back counts too.
     pub fn names_component(&self, digest: &str) -> Result<bool, StoreError> {
         let sql = "SELECT EXISTS (SELECT 1 FROM recorded WHERE hex(component) = upper(?1)) \
+                   OR EXISTS (SELECT 1 FROM intents WHERE status = 'intended' AND hex(component) = upper(?1)) \
                    OR EXISTS (SELECT 1 FROM inverse WHERE instr(statement, upper(?1)))";
         self.connection
             .query_row(sql, [digest], |row| row.get(0))

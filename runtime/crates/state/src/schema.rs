@@ -19,7 +19,8 @@ const FIRST_FORMAT: u32 = 7;
 
 /// The SQL that leads from each format to the next. A new database takes these steps too, so all databases of one
 /// format have the same tables. Never edit a step that was released.
-const MIGRATIONS: &[&str] = &[include_str!("format-8.sql"), include_str!("format-9.sql")];
+const MIGRATIONS: &[&str] =
+    &[include_str!("format-8.sql"), include_str!("format-9.sql"), include_str!("format-10.sql")];
 
 /// State format that this program writes. It also reads all earlier formats, from the first release on.
 pub const FORMAT_VERSION: u32 = FIRST_FORMAT + MIGRATIONS.len() as u32;

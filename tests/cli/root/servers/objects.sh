@@ -120,6 +120,7 @@ scenario() {
         done
     }
     holds() { [ "$(cut -d ' ' -f 2- "3001/$1")" = "$2" ]; }
+    run_of() { tail -n 1 "$1" | python3 -c 'import json, sys; print(json.load(sys.stdin)["data"]["run"])'; }
     kill_at() { echo "[ \$1 != $1 ] || { : > hook; pkill -9 -x runtime; }" > hook; }
 
     site 'a a one 3001' 'b b one 3002'
@@ -248,13 +249,40 @@ scenario() {
 
     : No removal forgets an object that a failed or killed run may have created.
     begin; site 'a a UPPER 3001'; touch slow; exits 1 apply; rm slow
-    site; exits 3 apply; says 'no run is known to have created it'
+    site; exits 3 apply; says 'no record proves that a run has created it'
     site 'a a one 3001'; sed -i 's/^text.*/ensure = "absent"/' site.hcl; exits 0 apply; [ ! -e 3001/a ]
     site; exits 0 apply
     begin; site 'a a one 3001'; kill_at PUT/a; exits 137 apply
     site; exits 3 apply
     begin; site 'a a one 3001'; echo false > hook; exits 1 apply
     site; exits 3 apply
+
+    : An object that was there before is left in place.
+    begin; echo 90 one precious > 3001/a; site 'a a one 3001'; exits 0 apply
+    site; exits 0 apply; says 'left in place'; holds a 'one precious'
+
+    : No edit after a failed rename forgets the old object.
+    old_object='object/name:["http://127.0.0.1:3001","a"]'
+    for way_out in absent disown; do
+        begin; site 'a a one 3001'; exits 0 apply
+        echo false > hook; site 'a b one 3001'; exits 1 apply; : > hook
+        runtime disown site 'object/name:["http://127.0.0.1:3001","b"]' --state-dir state
+        site 'z b one 3001'; exits 3 plan; exits 3 apply; says "$old_object"; omits 'left in place'
+        site 'y b one 3001'; exits 3 apply; holds a 'one -'
+        case $way_out in
+            absent) site 'a a one 3001' 'y b one 3001'; sed -i '0,/^text.*/s//ensure = "absent"/' site.hcl; exits 0 apply; [ ! -e 3001/a ] ;;
+            disown) runtime disown site "$old_object" --state-dir state ;;
+        esac
+        site 'y b one 3001'; exits 0 apply
+    done
+
+    : Undos out of order forget no object.
+    begin; site 'k k one 3001'; exits 0 apply
+    site 'k k one 3001' 'a a one 3001'; exits 0 apply --json; first=$(run_of out)
+    site 'k k one 3001' 'a b one 3001'; exits 0 apply --json; second=$(run_of out)
+    site 'k k one 3001' 'a c one 3001'; exits 0 apply
+    undo "$second" || true; undo "$first" || true; undo || true
+    site 'k k one 3001'; apply && [ "$(ls 3001)" != k ] && exit 1
 
     : A creation that the server has refused leaves nothing to remove.
     begin; site 'a a one 3001'; echo exit 4 > hook; exits 1 apply
@@ -281,7 +309,7 @@ scenario() {
     begin; site 'a a one 3001' 'k k one 3001'; exits 0 apply
     site 'k k one 3001'; exits 0 apply
     touch slow; exits 1 undo; rm slow
-    exits 3 apply; says 'no run is known to have created it'
+    exits 3 apply; says 'no record proves that a run has created it'
 
     : A removal after a killed creation keeps the object of a stranger.
     begin; site 'a a one 3001' 'k k one 3001'; exits 0 apply
@@ -314,13 +342,13 @@ scenario() {
     : So does the undo of an adoption by a new resource.
     begin; echo 90 one precious > 3001/a; site 'k k one 3001'; exits 0 apply
     site 'a a one 3001' 'k k two 3001'; sed -i '0,/^text.*/s//&\nmeta { adopt = true }/' site.hcl; exits 0 apply
-    exits 0 undo; site 'k k one 3001'; exits 0 apply; holds a 'one precious'
+    exits 0 undo; site 'k k one 3001'; exits 3 apply; holds a 'one precious'
 
     : A killed undo forgets no object that it has created again.
     begin; site 'a a one 3001' 'b b one 3001' 'k k one 3001'; exits 0 apply
     site 'k k one 3001'; exits 0 apply
     echo '[ -e 3001/a -o -e 3001/b ] || exit 0; : > hook; pkill -9 -x runtime; false' > hook; exits 137 undo
-    exits 3 apply; says 'no run is known to have created it'
+    exits 3 apply; says 'no record proves that a run has created it'
 
     : A failed creation does not put the id of a stranger in place of the recorded one.
     begin; site 'a a one 3001'; exits 0 apply

@@ -45,6 +45,7 @@ pub struct WalkState {
     pub rows: Vec<super::Row>,
     /// Parts of files that any resource of the owner has added, such as SSH keys.
     pub created_parts: BTreeSet<Claim>,
+    pub(crate) api_objects: crate::api_objects::ApiObjectList,
     /// Paths of the resources that are no longer declared, with those that runs have created for
     /// them.
     pub removed_paths: BTreeSet<Vec<u8>>,

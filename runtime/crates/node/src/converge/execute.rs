@@ -21,6 +21,7 @@ use runtime_state::{StateView, Store};
 
 use super::{Convergence, PreparedWalk};
 use crate::admission::AdmittedBundle;
+use crate::api_objects::ApiObjectList;
 use crate::apply::{
     PlanApproval, PlannedFiles, Row, SharedActions, Subscriptions, WalkOptions, WalkState,
     hold_back_deletions, may_replace_objects, walk,
@@ -147,6 +148,10 @@ impl Convergence<'_> {
             controlled_units: removals::controlled_units(catalog),
             rows,
             created_parts: joined.created_parts.clone(),
+            api_objects: ApiObjectList::new(
+                joined.api_objects.clone(),
+                self.stuck_api_objects.clone(),
+            ),
             written_files: Default::default(),
             modules: self
                 .admitted
@@ -228,6 +233,10 @@ impl Convergence<'_> {
             !departure.is_some_and(|departure| removals::has_lost_access(&context.node, departure))
         });
         left_over.extend(GatedAccess::unmanaged(&self.gated_access, &resources));
+        if request.walk.selection.is_everything() && !request.walk.health_only {
+            let listed = run.api_objects.stuck_reports(catalog, &run.rows, &resources, &left_over);
+            left_over.extend(listed);
+        }
         left_over.iter().for_each(|report| self.observer.resource_finished(report));
         resources.extend(left_over);
 

@@ -22,7 +22,7 @@ use runtime_model::project::{ProjectId, RunProject};
 use runtime_model::report::{Note, Report, ResourceReport, Severity};
 use runtime_model::saved_plan::ReleaseIdentity;
 use runtime_state::journal::OpenObligation;
-use runtime_state::{RunEnding, RunKind};
+use runtime_state::{ApiObjectId, ApiObjects, RunEnding, RunKind};
 
 use crate::admission::AdmittedBundle;
 use crate::apply::{Row, RunObserver, SecretFingerprints, SettledIntents};
@@ -53,6 +53,8 @@ pub(crate) struct Convergence<'r> {
     stuck: Vec<ResourceReport>,
     /// See [`KeptObjects::stuck_departures`].
     stuck_departures: BTreeMap<ResourceId, Departure>,
+    /// See [`KeptObjects::stuck_api_objects`].
+    stuck_api_objects: BTreeSet<ApiObjectId>,
     gated_access: Vec<GatedAccess>,
     confirmation: Arc<Confirmation>,
     /// True once a module has said that a change needs a reboot.
@@ -80,6 +82,7 @@ struct JoinedRecords {
     rows: Vec<Row>,
     created_parts: BTreeSet<Claim>,
     obligations: Vec<OpenObligation>,
+    api_objects: ApiObjects,
     /// Records that pass to another address.
     renamed: Vec<(ResourceId, ResourceId)>,
     /// Records that no later run needs.
@@ -258,6 +261,7 @@ impl<'r> Convergence<'r> {
             secrets: None,
             stuck: Vec::new(),
             stuck_departures: BTreeMap::new(),
+            stuck_api_objects: BTreeSet::new(),
             gated_access: Vec::new(),
             confirmation: Arc::default(),
             plans_reboot: Arc::default(),

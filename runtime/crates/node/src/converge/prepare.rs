@@ -98,6 +98,7 @@ impl Convergence<'_> {
         self.limit_removals(view, kept, id)?;
         self.stuck.append(&mut kept.stuck);
         self.stuck_departures = take(&mut kept.stuck_departures);
+        self.stuck_api_objects = take(&mut kept.stuck_api_objects);
         self.gated_access = take(&mut kept.gated_access);
         Ok(())
     }
@@ -187,6 +188,13 @@ impl Convergence<'_> {
     ) -> Result<(), NodeError> {
         let catalog = &self.admitted.catalog;
         kept.outdated = removals::history::outdated_claims(view, catalog, &claims.as_in_catalog)?;
+
+        // Such an object is never left in place: the walk deletes it, or reports it as stuck.
+        for entry in view.api_objects(self.owner(), None)?.into_values() {
+            if entry.awaits_deletion() && kept.outdated.contains_key(&entry.resource) {
+                kept.noted.insert(entry.resource);
+            }
+        }
         self.notes.extend(undeclared::notes(view, &self.admitted, &settled.unresolved, kept)?);
         Ok(())
     }
@@ -263,7 +271,15 @@ impl Convergence<'_> {
             }
         }
 
-        Ok(JoinedRecords { rows: join.rows, created_parts, obligations, renamed, gone })
+        let api_objects = view.api_objects(owner, None)?;
+        Ok(JoinedRecords {
+            rows: join.rows,
+            created_parts,
+            obligations,
+            api_objects,
+            renamed,
+            gone,
+        })
     }
 
     /// Fails if an apply could not take its claims.

@@ -20,8 +20,8 @@ pub(crate) struct Departure {
     pub heir: Option<Heir>,
     /// True if somebody may log in with the object, so that no run may forget it in doubt.
     pub may_be_login: bool,
-    /// True for an object of an API that a removal can delete. A request that has failed may have created it.
-    pub is_of_api: bool,
+    /// True if the list of API objects awaits its deletion. A request that has failed may have created it.
+    pub is_listed: bool,
     /// True if the type has no way to delete the object.
     pub is_permanent: bool,
     /// Describes the data that a deletion would destroy.
@@ -112,10 +112,9 @@ pub(crate) fn decide(departure: &Departure) -> Fate {
             why: format!("it was there before, so {right} may still give access"),
             way_out: "end that with `ensure = \"absent\"`".to_owned(),
         },
-        (None | Some(Heir::Possible(_)), _) if !should_go && departure.is_of_api => Fate::Stuck {
-            why: "no run is known to have created it, and it may give access".to_owned(),
-            way_out: "delete it with `ensure = \"absent\"`".to_owned(),
-        },
+        (None | Some(Heir::Possible(_)), _) if !should_go && departure.is_listed => {
+            Fate::Stuck { why: UNKNOWN_CREATOR.to_owned(), way_out: DECLARE_ABSENT.to_owned() }
+        }
         _ if !should_go => Fate::LeaveInPlace(None),
         (Some(Heir::Inside(path)), _) => leave(format!("`{path}` lies in it")),
         (Some(Heir::Possible(heir)), None | Some(Account::Open(_)))
@@ -158,6 +157,11 @@ fn stuck(why: &str) -> Fate {
 /// The usual way to end a stuck deletion.
 pub(crate) const REMOVE_BY_HAND: &str = "remove it by hand";
 
+pub(crate) const UNKNOWN_CREATOR: &str =
+    "it may give access, and no record proves that a run has created it";
+
+pub(crate) const DECLARE_ABSENT: &str = "delete it with `ensure = \"absent\"`";
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -182,7 +186,7 @@ mod tests {
                 "possible" => it.heir = Some(Heir::Possible(other.clone())),
                 "shared" => it.heir = Some(Heir::Manifest("base".parse().unwrap(), other.clone())),
                 "login" => it.may_be_login = true,
-                "api" => it.is_of_api = true,
+                "api" => it.is_listed = true,
                 "permanent" => it.is_permanent = true,
                 "data" => it.data = Some("it holds data".into()),
                 "needed" => it.dependent = Some(format!("`{other}`")),
@@ -224,8 +228,11 @@ mod tests {
             ("created changed denied", "stuck: somebody has changed it"),
             ("created possible login", "stuck: `file.other` may still need it"),
             ("created possible login data", "leave: `file.other` may declare it now"),
-            ("api", "stuck: no run is known to have created it, and it may give access"),
-            ("api possible", "stuck: no run is known to have created it, and it may give access"),
+            ("api", "stuck: it may give access, and no record proves that a run has created it"),
+            (
+                "api possible",
+                "stuck: it may give access, and no record proves that a run has created it",
+            ),
             ("api declared", "leave"),
             ("api created", "delete"),
             ("created denied", "stuck: the policy denies it"),

@@ -163,10 +163,12 @@ impl<'r> Survey<'r> {
         let is_other_account =
             user.as_ref().zip(removal.user_id).is_some_and(|(user, id)| user.id != id);
 
-        let of_api = description.filter(|_| module.is_some_and(AdmittedModule::is_for_api));
-        let namesake = of_api.and_then(|description| {
-            self.namesake(object, description.selectors.stable_id.as_deref())
-        });
+        let namesake = match description {
+            Some(description) if module.is_some_and(AdmittedModule::is_for_api) => {
+                self.namesake(object, description.selectors.stable_id.as_deref())
+            }
+            _ => None,
+        };
 
         Departure {
             is_created: removal.is_created && !is_other_account,
@@ -181,7 +183,7 @@ impl<'r> Survey<'r> {
                 .or_else(|| self.file_with_access(object, &properties)),
             heir: self.heir(object, &properties),
             may_be_login: object.may_be_login(),
-            is_of_api: is_deletable_by_api(module, object.claims),
+            is_listed: false,
             is_permanent: description.is_some_and(|description| !description.can_delete())
                 || (object.claims.is_empty() && !commands::has_undo(removal)),
             data: match description {
@@ -521,18 +523,6 @@ fn is_respelled(resource: &Resource, held: &[Claim]) -> bool {
     held.iter().filter(|old| old.is_in_own_domain()).any(|old| {
         resource.claims.iter().any(|new| new.domain == old.domain && letters(new) == letters(old))
     })
-}
-
-/// Returns true if a removal deletes the object with a request. A module that is missing may do so too.
-pub(crate) fn is_deletable_by_api<'c>(
-    module: Option<&AdmittedModule>,
-    claims: impl IntoIterator<Item = &'c Claim>,
-) -> bool {
-    let deletes = |module: &AdmittedModule| {
-        let description = module.module.description();
-        module.is_for_api() && description.can_delete() && !description.holds_data
-    };
-    module.is_none_or(deletes) && claims.into_iter().any(Claim::is_in_own_domain)
 }
 
 fn api_object(claims: &[Claim]) -> Option<ApiObject> {

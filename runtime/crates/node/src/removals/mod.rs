@@ -33,14 +33,17 @@ use runtime_model::project::ProjectId;
 use runtime_model::properties::Properties;
 use runtime_model::report::{Note, NoteKind, Outcome, ResourceReport, Severity};
 use runtime_state::journal::ResourceRecord;
-use runtime_state::{ClaimHolding, DroppedPart, OldObjects, StateView, Store};
+use runtime_state::{
+    ApiObjectEntry, ApiObjectId, ClaimHolding, DroppedPart, OldObjects, StateView, Store,
+};
 
 pub(crate) use self::access::{GatedAccess, declares_entry};
 use self::decide::{Account, Departure, Fate, Heir, decide};
+pub(crate) use self::gather::has_lost_access;
 use self::gather::{Survey, Undeclared};
-pub(crate) use self::gather::{has_lost_access, is_deletable_by_api};
 use self::history::RunTimes;
 use self::history::{ClaimsOf, claims_by_holder, last_apply, own_claim};
+pub(crate) use self::old_objects::old_object_address;
 use self::old_objects::{
     dropped_parts, heirs, match_claims_to_records, moved_resources, renames_left_to_rules,
     with_real_paths,
@@ -72,6 +75,8 @@ pub(crate) struct KeptObjects {
     pub(crate) stuck: Vec<ResourceReport>,
     /// The facts about each of these objects, before the first change.
     pub(crate) stuck_departures: BTreeMap<ResourceId, Departure>,
+    /// Those of these objects that belong to an API.
+    pub(crate) stuck_api_objects: BTreeSet<ApiObjectId>,
     /// Deletions that must wait, each with the name of the resource that needs its object: a stuck resource, or one of another manifest.
     pub(crate) needed_by: BTreeMap<ResourceId, String>,
     /// Deletions whose files only runs have changed, so that no module needs to compare them.
@@ -262,14 +267,19 @@ impl Planner<'_> {
             &last_apply,
         );
 
+        let listed = view.api_objects(owner, None)?;
         for object in objects {
             let id = object.id;
+            let api_object = object.recorded.removal.api_object.as_deref();
             let claim = own_claim(object.id, object.claims);
             let mut departure = survey.departure(
                 object,
                 self.modules(id).ok().map(|modules| modules.module),
                 &deleted,
             );
+            departure.is_listed = api_object
+                .and_then(|id| listed.get(id))
+                .is_some_and(ApiObjectEntry::awaits_deletion);
             if let (None, Some(name)) = (&departure.account, object.account())
                 && node.person_can_log_in(&name, |key| access::revoker(&deleted, key).is_none())
             {
@@ -323,6 +333,7 @@ impl Planner<'_> {
                     kept.retained.insert(id.clone());
                     let ending = stuck_ending(id, &why, &way_out, owner, claim);
                     kept.stuck.push(ending.into_report(id.clone()));
+                    kept.stuck_api_objects.extend(api_object.cloned());
                     kept.stuck_departures.insert(id.clone(), departure.clone());
                     if departure.obstacle.is_some() {
                         hold_back_required(id, &inventory.recorded, &mut kept.needed_by);
@@ -743,8 +754,6 @@ fn separate_old_objects(
         let properties = Properties::of_desired(&recorded.inputs.json(), description);
         !gather::memberships(own_claim(id, &own[id]), &properties).is_empty()
             || gather::declared_right(description, recorded).is_some()
-            || (is_deletable_by_api(admitted.modules.get(&id.type_name), &own[id])
-                && recorded.inputs.json()["ensure"] != ABSENT)
     };
     let is_deletable = |id: &ResourceId, recorded: &ResourceRecord| {
         recorded.removal.deletes

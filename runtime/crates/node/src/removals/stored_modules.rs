@@ -46,7 +46,10 @@ pub(crate) fn load(
         return Ok(());
     }
     let owner = &admitted.catalog.owner;
-    for (id, recorded) in view.deleting_components(owner)? {
+    // An interrupted creation has no record yet.
+    let open = view.open_intents(Some(owner))?.into_iter();
+    let interrupted = open.map(|intent| (intent.resource, intent.component));
+    for (id, recorded) in view.deleting_components(owner)?.into_iter().chain(interrupted) {
         let digest =
             last_version(owner, &id.type_name, state)?.map_or(recorded, |last| last.digest);
         if !admitted.modules.contains_key(&id.type_name)

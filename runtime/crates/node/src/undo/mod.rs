@@ -43,6 +43,7 @@ use runtime_state::{
 
 use self::policy::TodaysPolicy;
 use crate::admission::AdmittedBundle;
+use crate::api_objects;
 use crate::apply::SettledIntents;
 use crate::context::RunContext;
 use crate::error::NodeError;
@@ -285,13 +286,13 @@ impl Work for Undoing<'_> {
         let mut begin = || {
             // The log is on disk before the first change, so the next run completes a killed undo.
             recorder.open_now().map_err(failed("write", &log_directory))?;
-            undo.apply();
+            apply_steps(&mut undo, store, id, owner)?;
             if selection.cause == UndoCause::LockOut {
                 let mut rest =
                     selection.plan(store.view(), &session.context, UndoPass::AfterLogin)?;
                 drift::keep_other_objects(&mut rest, &session.context, &session.request.state_dir);
                 let login = std::mem::replace(&mut undo, rest);
-                undo.apply();
+                apply_steps(&mut undo, store, id, owner)?;
                 has_lacked_space.set(login.has_lacked_space || undo.has_lacked_space);
                 undo.prepend(login);
             }
@@ -374,7 +375,7 @@ impl Work for Undoing<'_> {
         let undone = UndoneRun {
             run: target,
             owner,
-            objects: undone_objects(&undo, &left, selection.interrupted.is_some()),
+            objects: undone_objects(&undo, &left),
             left,
             restored: restored.iter().map(ToString::to_string).collect(),
             disowned: disowned.into_iter().map(|held| held.claim).collect(),
@@ -438,12 +439,24 @@ impl Work for Undoing<'_> {
     }
 }
 
+/// Makes the steps of the undo with the id `run`, and keeps the list of API objects current.
+fn apply_steps(
+    undo: &mut Undo,
+    store: &mut Store,
+    run: &RunId,
+    owner: &OwnerName,
+) -> Result<(), StoreError> {
+    let listed = store.view().api_objects(owner, None)?;
+    store.put_api_objects(run, owner, &api_objects::before_undo(undo, listed.clone()))?;
+    undo.apply();
+    store.put_api_objects(run, owner, &api_objects::after_undo(undo, listed))
+}
+
 /// Returns the result for each object with a step, by the domain and key of its claims. `left` has the resources that
 /// are not restored as a whole.
 fn undone_objects(
     undo: &Undo,
     left: &BTreeSet<String>,
-    was_killed: bool,
 ) -> BTreeMap<(String, String), UndoneObject> {
     let mut objects = BTreeMap::new();
     for step in &undo.steps {
@@ -456,9 +469,6 @@ fn undone_objects(
             {
                 (false, true) => UndoneObject::Recreated,
                 (false, false) => UndoneObject::Restored,
-                (true, true) if step.is_inverse && (was_killed || step.has_failed()) => {
-                    UndoneObject::MaybeRecreated
-                }
                 (true, _) => UndoneObject::Left,
             };
             for claim in &state.claims {
@@ -467,14 +477,6 @@ fn undone_objects(
                 *known = result.max(*known);
             }
         }
-    }
-
-    // The steps that a killed undo has finished are no longer listed.
-    let deleted = undo
-        .all_declared_states()
-        .filter(|state| was_killed && state.change == ChangeKind::Deletion);
-    for claim in deleted.flat_map(|state| &state.claims) {
-        objects.entry(claim.clone()).or_insert(UndoneObject::MaybeRecreated);
     }
     objects
 }
@@ -933,9 +935,19 @@ impl<'l> Selection<'l> {
             })
             .collect();
 
+        let LogHeader { run, owner, .. } = &self.target.header;
+        let mut deleted_later = view.api_objects(owner, Some(run))?;
+        deleted_later.retain(|_, entry| !entry.may_exist());
+
         undo.keep_objects_of_others(|state, domain, key| {
             if let Some(owner) = others.get(&(domain, key.to_owned())) {
                 return Some(format!("`{owner}` declares it too"));
+            }
+            // Whatever has that name now is somebody else's.
+            if state.change != ChangeKind::Deletion
+                && deleted_later.keys().any(|object| api_objects::is_state_of(state, object))
+            {
+                return Some("a later run has deleted it, or has not found it".to_owned());
             }
             if state.change != ChangeKind::Creation {
                 return None;

@@ -15,7 +15,7 @@ use super::status::IntentResolution;
 use super::token::IntentToken;
 use super::writer::{ClaimsRequest, DeferredWrite, JournalWriter, WriterRequest};
 use crate::journal::ResourceRecord;
-use crate::{ClaimConflicts, OpenIntent, Store, StoreError};
+use crate::{ApiObjectEntry, ApiObjectId, ClaimConflicts, OpenIntent, Store, StoreError};
 
 /// Reasons why the journal did not write an entry.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -159,9 +159,14 @@ impl JournalHandle {
         })
     }
 
-    /// Deletes the record of a resource. The write is deferred as in [`JournalHandle::settle`].
-    pub fn forget(&self, owner: &OwnerName, resource: &ResourceId) -> Result<(), JournalError> {
-        self.write(DeferredWrite::Forget { owner: owner.clone(), resource: resource.clone() })
+    /// Writes the entry of an API object. The write is deferred as in [`JournalHandle::settle`].
+    pub fn list(
+        &self,
+        owner: &OwnerName,
+        object: ApiObjectId,
+        entry: ApiObjectEntry,
+    ) -> Result<(), JournalError> {
+        self.write(DeferredWrite::List { owner: owner.clone(), object, entry })
     }
 
     /// Closes an owed refresh obligation that lapses without a change. The write is deferred as in

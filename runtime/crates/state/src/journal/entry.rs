@@ -197,6 +197,9 @@ pub struct Removal {
     /// Id of the group with the name of that user, if it was there before the user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier_group: Option<u32>,
+    /// The object, if the type is for an API. The resource may already claim another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub api_object: Option<Box<crate::ApiObjectId>>,
     /// True if the manifest wants the object deleted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deletes: bool,

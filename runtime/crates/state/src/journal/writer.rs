@@ -21,7 +21,7 @@ use super::staging::RecordedStagingName;
 use super::status::{IntentId, IntentOutcome, IntentResolution};
 use super::token::IntentToken;
 use crate::journal::ResourceRecord;
-use crate::{Batch, ClaimConflicts, Store, StoreError};
+use crate::{ApiObjectEntry, ApiObjectId, Batch, ClaimConflicts, Store, StoreError};
 
 /// Longest time that a deferred write waits for another transaction before it gets its own.
 pub const MAX_WRITE_DELAY: Duration = Duration::from_millis(20);
@@ -51,7 +51,7 @@ pub(super) enum DeferredWrite {
     Settle { intent: IntentId, settlement: Box<Settlement> },
     Resolve { intent: IntentId, resolution: IntentResolution, detail: Option<String> },
     Record { owner: OwnerName, resource: ResourceId, record: Box<ResourceRecord> },
-    Forget { owner: OwnerName, resource: ResourceId },
+    List { owner: OwnerName, object: ApiObjectId, entry: ApiObjectEntry },
     Close { obligation: i64, closing: CloseReason },
 }
 
@@ -286,8 +286,8 @@ fn write_deferred(
         DeferredWrite::Record { owner, resource, record } => {
             batch.record(run, owner, resource, record)
         }
-        DeferredWrite::Forget { owner, resource } => {
-            crate::disown::forget(batch, owner, std::slice::from_ref(resource))
+        DeferredWrite::List { owner, object, entry } => {
+            batch.put_api_object(run, owner, object, entry)
         }
     }
 }

@@ -47,7 +47,7 @@ impl ResourceTurn<'_> {
 
         let operation = IntentOperation::Converge(journal_action(self.report.action));
         self.run.request_reboot(self.resolved, needs_reboot);
-        let is_recorded_early = self.record_before_creation()?;
+        let is_newly_listed = self.list_before_change()?;
         let token = self.run.journal().intend(self.new_intent(operation)).await?;
         context.staging_name = Some(token.staging_name().to_string());
         // The gate opens only once the intent is on disk, so that recovery finds an interrupted
@@ -68,10 +68,10 @@ impl ResourceTurn<'_> {
                 let has_changed_nothing = verdict.failure.effect == EffectClass::BeforeChange;
                 let conclusion = self.settle_failed_change(token, verdict).await?;
                 let was_refused = attempt.host().has_only_refused_requests();
-                if is_recorded_early
+                if is_newly_listed
                     && (has_changed_nothing || (was_refused && self.is_still_missing().await))
                 {
-                    self.run.journal().forget(&self.run.owner, self.resolved.id())?;
+                    self.list_as_deleted()?;
                 }
                 Conclusion { has_obstacle: conclusion.has_obstacle && !was_denied, ..conclusion }
             }
@@ -208,6 +208,10 @@ impl ResourceTurn<'_> {
         let record = (!self.resolved.is_removal() || self.is_replacement)
             .then(|| self.record_after(&ending, outcome.outputs, observed));
         self.new_record.clone_from(&record);
+        match &record {
+            Some(record) if !self.is_absent() => self.list_after_success(&record.removal)?,
+            _ => self.list_as_deleted()?,
+        }
 
         let closes = handled.iter().map(|owed| (owed.obligation, CloseReason::Handled)).collect();
         let settlement = Settlement { ending: of_intent, record, detail: None, closes };

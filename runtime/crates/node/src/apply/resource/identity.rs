@@ -21,7 +21,6 @@ use serde_json::Value as Json;
 use super::ResourceTurn;
 use crate::apply::verdict;
 use crate::apply::verdict::{AttemptActivity, FailureVerdict};
-use crate::removals::is_deletable_by_api;
 use crate::resolve::{ResolvedResource, is_configuration_slot, with_own_slots};
 
 /// The object that a record describes, as it is now.
@@ -164,30 +163,6 @@ impl ResourceTurn<'_> {
     pub(super) fn is_of_api(&self) -> bool {
         let module = self.resolved.admitted();
         module.is_for_api() || (self.selectors().stable_id.is_some() && !module.grant.builtin)
-    }
-
-    /// Records an object of an API before its creation, because a server may create it and still answer with an error.
-    /// A removal is then stuck, and does not forget the object. Returns true if the object had no record before.
-    pub(super) fn record_before_creation(&self) -> Result<bool, JournalError> {
-        let earlier = if self.replaced.is_none() { self.own_record() } else { None };
-        let has_record = earlier.is_some_and(|recorded| recorded.removal.deletes);
-        if self.report.action != Action::Create
-            || has_record
-            || !is_deletable_by_api(Some(self.resolved.admitted()), self.resolved.claims())
-        {
-            return Ok(false);
-        }
-
-        // The earlier id still tells our object from that of a stranger.
-        let outputs = earlier.and_then(|recorded| recorded.outputs.clone());
-        let mut record =
-            ResourceRecord { secrets: None, converged: false, ..self.record(outputs, None) };
-        if !record.removal.deletes {
-            return Ok(false);
-        }
-        record.removal.is_created = false;
-        self.run.journal().keep(&self.run.owner, self.resolved.id(), record)?;
-        Ok(earlier.is_none())
     }
 
     /// Returns true if a new check shows that a failed creation has left no object.
@@ -352,6 +327,9 @@ impl ResourceTurn<'_> {
             {
                 record = ResourceRecord { inputs: record.inputs, ..self.record(outputs, observed) };
                 record.converged = !is_for_api;
+                if record.inputs != self.resolved.desired_with_provider {
+                    record.removal.api_object = None;
+                }
                 record.removal.is_created = is_created || self.resolved.resource().adopts;
                 self.warn(if is_created {
                     "the object counts as created, since it is as the failed creation intended it"

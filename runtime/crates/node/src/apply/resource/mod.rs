@@ -4,6 +4,7 @@
 //! host's gate stays closed (invariant I6). One deadline covers everything from the first check to
 //! the last settlement, including the extra instances that a shared action requires.
 
+mod api_object;
 mod approval;
 mod change;
 mod decide;
@@ -291,6 +292,7 @@ impl<'a> ResourceTurn<'a> {
 
         // The trace is from before the failed change, about which the module has to be told.
         if !self.row.follows_failure && self.repeat_check().await? {
+            self.note_handled_object();
             self.report_open_obligations().await?;
             return Ok(Ending::Unchanged.into());
         }
@@ -305,6 +307,9 @@ impl<'a> ResourceTurn<'a> {
             }
         };
 
+        if conclusion.ending.outcome() != Outcome::Skipped {
+            self.note_handled_object();
+        }
         self.drop_repeated_warnings();
         let conclusion = self.finish_deletion(conclusion, departing_user);
         self.run.traces.module_ended();
@@ -489,6 +494,10 @@ impl<'a> ResourceTurn<'a> {
                 return Ok(self.refusal(message.to_owned(), hint).into());
             }
             self.warn(format!("{message}; if they belong to another account, delete it there"));
+        }
+
+        if matches!(object, RecordedObject::Gone) && result.is_ok() {
+            self.list_recorded_as_deleted()?;
         }
 
         match self.needed_replacement(object, &result) {

@@ -104,6 +104,7 @@ impl ResourceTurn<'_> {
 
         let mut removal = Removal {
             is_created,
+            api_object: crate::api_objects::object_of(self.resolved).map(Box::new),
             project: self.project(),
             created_parts: self.created_parts(is_created),
             access: self.resolved.access().cloned().map(Box::new),
@@ -250,13 +251,23 @@ impl ResourceTurn<'_> {
     /// Records a resource that needed no change, so that the next run can detect drift.
     pub(super) fn record_unchanged(&mut self, reading: InSyncReading) -> Result<(), JournalError> {
         // With the id of a stranger's object on record, later runs would change and delete that object.
-        if self.run.mode == RunMode::Noop || self.resolved.is_removal() || self.is_displaced() {
+        if self.run.mode == RunMode::Noop || self.is_displaced() {
             return Ok(());
         }
+        if self.is_absent() {
+            self.list_as_deleted()?;
+        }
+        if self.resolved.is_removal() {
+            return Ok(());
+        }
+
         let outputs = reading
             .outputs
             .or_else(|| self.recorded().and_then(|recorded| recorded.outputs.clone()));
         let record = self.record(outputs, reading.observed);
+        if !self.is_absent() {
+            self.list_after_success(&record.removal)?;
+        }
         if self.recorded() == Some(&record) {
             return Ok(());
         }
