@@ -10,16 +10,19 @@
 //! A backup is the old file itself with all its attributes, except set-ID bits and capabilities.
 //! For a file that is written in place, the backup is a copy.
 
+use std::ops::RangeInclusive;
+
 use host_access::paths::{backup_count, backup_name};
 use host_access::{AccessRequest, Attributes, NodePath};
 use host_base::error::HostCallError;
 use host_base::files::atomic_replace::{changed_error, remove_name, rename};
 use host_base::files::extended::CAPABILITY;
+use host_base::files::labels::Label;
 use host_base::files::object::{LastObservation, MatchLevel, SET_ID_BITS};
 use host_base::files::proc_link::ProcLink;
 use host_base::files::resolved_path::ResolvedPath;
 use host_base::tree::identity::{FileIdentity, StatFingerprint};
-use rustix::fd::AsFd as _;
+use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, RenameFlags, Stat};
 use rustix::io::Errno;
 
@@ -30,6 +33,9 @@ use super::staged::Staged;
 use crate::log::Level;
 use crate::shared::context::HostContext;
 use crate::undo::Extent;
+
+/// Highest number that a backup of another program is moved to.
+const MAX_FOREIGN_NUMBER: u32 = 10_000;
 
 impl HostContext {
     /// Implements `backups.commit-keeping`. The caller has authorized the request.
@@ -64,23 +70,47 @@ impl HostContext {
         }
         let count = self.authorize_backups(&staged.path, &resolved)?;
         finish_pending_backup(&resolved, count)?;
-        self.name_dropped_backup(&resolved, count)?;
+        self.move_foreign_backup(&staged.path, &resolved, count)?;
         PendingBackup::new(resolved, count, observed).map(Some)
     }
 
-    /// `cp --backup=numbered` uses the same names, so the oldest backup may not be that of a run.
-    fn name_dropped_backup(
+    /// Gives the backup that would be dropped a number above `count`, unless a run has made it.
+    /// `cp --backup=numbered` uses the same names.
+    fn move_foreign_backup(
         &mut self,
+        path: &NodePath,
         resolved: &ResolvedPath,
         count: u32,
     ) -> Result<(), HostCallError> {
-        for number in 1..=count {
-            if resolved.stat_name(&backup_name(&resolved.name, number))?.is_none() {
-                return Ok(());
-            }
+        let name = |number| backup_name(&resolved.name, number);
+        let oldest = open_backup(resolved, &name(count));
+        let identity = |stat: Option<Stat>| stat.as_ref().map(FileIdentity::of);
+        if first_free_number(resolved, 1..=count)?.is_some()
+            || identity(resolved.stat_name(&name(count))?) == identity(resolved.stat()?)
+            || oldest.is_ok_and(|file| Label::Backup.is_on(file.as_fd()))
+        {
+            return Ok(());
         }
-        let path = &resolved.display_path;
-        self.log.add(Level::Info, &format!("the oldest backup is dropped: `{path}.~{count}~`"));
+
+        let display_path = &resolved.display_path;
+        let free =
+            first_free_number(resolved, count + 1..=MAX_FOREIGN_NUMBER)?.ok_or_else(|| {
+                HostCallError::Other(format!("`{display_path}` has too many backups; delete some"))
+            })?;
+        let target = ResolvedPath {
+            parent: resolved.parent.clone(),
+            name: name(free),
+            display_path: format!("{display_path}.~{free}~"),
+        };
+        self.record_resolved(&backup_name(path.as_bytes(), free), &target, Extent::Whole)?;
+        rename(resolved, &name(count), &target.name, RenameFlags::NOREPLACE)
+            .map_err(|errno| resolved.failed("renaming the backups of", errno))?;
+
+        let message = format!(
+            "`{display_path}.~{count}~` may not be the backup of a run, so it is kept as `{}`",
+            target.display_path
+        );
+        self.log.add(Level::Info, &message);
         Ok(())
     }
 
@@ -103,7 +133,7 @@ impl HostContext {
         }
         let count = self.authorize_backups(path, resolved)?;
         finish_pending_backup(resolved, count)?;
-        self.name_dropped_backup(resolved, count)?;
+        self.move_foreign_backup(path, resolved, count)?;
         let parent = resolved.parent.clone();
         let second = ResolvedPath {
             parent,
@@ -253,13 +283,11 @@ fn rotate_backups(resolved: &ResolvedPath, count: u32) -> Result<(), HostCallErr
     let name = |number| backup_name(&resolved.name, number);
     let failed = |errno| resolved.failed("renaming the backups of", errno);
     strip_privileges(resolved, &name(0))?;
-    let mut free = count;
-    for number in 1..count {
-        if resolved.stat_name(&name(number))?.is_none() {
-            free = number;
-            break;
-        }
+    if let Ok(file) = open_backup(resolved, &name(0)) {
+        Label::Backup.set(file.as_fd(), b"");
     }
+
+    let free = first_free_number(resolved, 1..=count)?.unwrap_or(count);
     for number in (0..free).rev() {
         rename(resolved, &name(number), &name(number + 1), RenameFlags::empty()).map_err(failed)?;
     }
@@ -269,6 +297,23 @@ fn rotate_backups(resolved: &ResolvedPath, count: u32) -> Result<(), HostCallErr
         Ok(()) | Err(Errno::NOENT) => resolved.sync_directory(),
         Err(errno) => Err(failed(errno)),
     }
+}
+
+fn first_free_number(
+    resolved: &ResolvedPath,
+    numbers: RangeInclusive<u32>,
+) -> Result<Option<u32>, HostCallError> {
+    for number in numbers {
+        if resolved.stat_name(&backup_name(&resolved.name, number))?.is_none() {
+            return Ok(Some(number));
+        }
+    }
+    Ok(None)
+}
+
+fn open_backup(resolved: &ResolvedPath, name: &[u8]) -> Result<OwnedFd, Errno> {
+    let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+    rustix::fs::openat(&resolved.parent, name, flags | OFlags::RDONLY, Mode::empty())
 }
 
 /// Removes set-ID bits and capabilities from a backup, so that an outdated program no longer runs

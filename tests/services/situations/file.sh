@@ -11,8 +11,8 @@ echo program > /srv/first; ln /srv/first /srv/second
 settles file 'path = "/srv/second"; ensure = "symlink"; target = "first"; force = true'
 grep program /srv/second
 
-## a backup of `cp` is named when a newer backup replaces it
+## a backup of `cp` is kept when a newer backup needs its name
 echo first > /srv/copied; echo second > next; cp --backup=numbered next /srv/copied
 declare file 'path = "/srv/copied"; content = "third"; backup = 1'
-exits 2 apply; says 'copied.~1~'
-runtime undo; grep first /srv/copied.~1~
+exits 2 apply; says 'copied.~1~'; grep first /srv/copied.~2~
+runtime undo; grep first /srv/copied.~1~; [ ! -e /srv/copied.~2~ ]

@@ -33,6 +33,8 @@ pub enum Label {
     Secret,
     /// Another user could once create files in the directory.
     TakenOver,
+    /// A run has kept the file as a backup, so a later run may drop it.
+    Backup,
 }
 
 impl Label {
@@ -42,6 +44,7 @@ impl Label {
         match self {
             Self::Secret => ["trusted.runtime.secret", "user.runtime.secret"],
             Self::TakenOver => ["trusted.runtime.taken-over", "user.runtime.taken-over"],
+            Self::Backup => ["trusted.runtime.backup", "user.runtime.backup"],
         }
     }
 

@@ -151,6 +151,18 @@ fn existing_backup_link_is_reused() {
 
 #[test]
 #[ignore = "needs root"]
+fn backup_of_other_program_is_never_dropped() {
+    let mut attempt = keeping(2);
+    attempt.write("/f.~1~", b"theirs");
+    attempt.write("/f.~3~", b"also theirs");
+    for content in ["1", "2", "3", "4", "5"] {
+        put(&mut attempt, content).unwrap();
+    }
+    assert_eq!(files(&attempt), ["f=5", "f.~1~=4", "f.~2~=3", "f.~3~=also theirs", "f.~4~=theirs"]);
+}
+
+#[test]
+#[ignore = "needs root"]
 fn only_regular_files_are_kept() {
     let mut attempt = keeping(1);
     symlink("/elsewhere", attempt.host("/f")).unwrap();
