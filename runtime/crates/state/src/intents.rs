@@ -231,9 +231,11 @@ fn open_intent(row: &Row<'_>) -> rusqlite::Result<OpenIntent> {
     })
 }
 
-/// Deletes all but the newest runs of an owner. Runs with open intents or obligations are kept.
+/// Deletes all but the newest runs of an owner. Runs with open intents or obligations are kept. An undo
+/// must know what was disowned after its run, so both kinds of runs are kept too.
 pub(super) const PRUNE_RUNS: &str = "DELETE FROM runs WHERE owner IS ?1 \
      AND sequence NOT IN (SELECT sequence FROM runs WHERE owner IS ?1 ORDER BY sequence DESC LIMIT ?2) \
+     AND kind <> 'disown' AND run NOT IN (SELECT run FROM inverse) \
      AND NOT EXISTS (SELECT 1 FROM intents WHERE intents.run = runs.run \
          AND (status IN ('intended', 'partial', 'unknown', 'partial_unknown') \
              OR EXISTS (SELECT 1 FROM obligations WHERE obligations.intent = intents.intent AND obligations.status IN ('pending', 'owed'))))";

@@ -412,6 +412,7 @@ scenario() {
 
     : An undo keeps a disowned object.
     begin; site 'a a one 3001'; exits 0 apply; site 'renamed a one 3001'; exits 0 apply; runtime disown site --state-dir state
+    site; (set +x; for run in $(seq 101); do apply > out; done)
     exits 3 undo; holds a 'one -'
 
     : An undo that cannot bring the old object back keeps the new one.

@@ -15,6 +15,7 @@ use runtime_model::catalog::Claim;
 use runtime_model::description::CONFIGURATION_BLOCK;
 use runtime_model::digest::AssetDigest;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
+use runtime_state::MAX_STORED_RUNS;
 use runtime_state::journal::ResourceRecord;
 use serde_json::Value as Json;
 
@@ -44,11 +45,15 @@ pub(super) fn keep_changed_objects(
     owner: &OwnerName,
     later_runs: &[RunId],
 ) {
+    // The state has forgotten some of so many runs.
+    let may_be_later =
+        |run| later_runs.contains(&run) || later_runs.len() >= MAX_STORED_RUNS as usize;
+
     undo.keep_drifted_objects(|change| {
         let id: ResourceId = change.resource.parse().ok()?;
         if let Some(last) = stored_modules::last_version(owner, &id.type_name, state_dir).ok()?
             && (last.digest.to_string() != change.module.digest
-                || last.switched_in.is_some_and(|run| later_runs.contains(&run)))
+                || last.switched_in.is_some_and(may_be_later))
         {
             return None;
         }
