@@ -617,7 +617,8 @@ impl AgentRun<'_> {
         let AgentRunRequest { again, allow_older, allow_removals, .. } = *self.args;
         let path = self.directory.path_of(revision);
         let mut request = self.request.clone();
-        request.waivers = Waivers { again, allow_older, allow_removals, ..request.waivers };
+        request.waivers =
+            Waivers { again, allow_older, allow_removals, retry: false, ..request.waivers };
         request.rollback.confirm = ConfirmMode::IfPossible;
         // Only the operator's own `--allow-older` gives any access back. That of a release may reach the node late.
         request.provenance.agent_revision = (!allow_older).then(|| revision.for_run());

@@ -111,6 +111,8 @@ pub struct Waivers {
     pub allow_removals: bool,
     /// True to apply a release that an undo has rolled back.
     pub again: bool,
+    /// True to apply a release that was rolled back because it has failed. Its cause may have been on the node.
+    pub retry: bool,
     /// True to accept that the policy file of earlier runs is missing.
     pub without_policy: bool,
 }

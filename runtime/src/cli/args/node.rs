@@ -77,8 +77,7 @@ pub struct ApplyArgs {
     pub after_reboot: bool,
     /// Roll back if a resource or a health check fails
     ///
-    /// The same manifest is then not applied again until you edit it or pass `--again`. With `--on`, each host decides for
-    /// itself.
+    /// With `--on`, each host decides for itself.
     #[arg(long, help_heading = "Run", conflicts_with_all = ["health_only"])]
     pub undo_on_failure: bool,
     /// Roll back unless a new login confirms the run

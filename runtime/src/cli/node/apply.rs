@@ -26,7 +26,7 @@ use crate::cli::commands::module::build;
 use crate::cli::context::{is_manifest, unused_inputs};
 
 /// Directory of the manifest that `runtime-apply.timer` applies. That manifest is always for this computer.
-const TIMER_DIRECTORY: &str = "/etc/runtime";
+pub(super) const TIMER_DIRECTORY: &str = "/etc/runtime";
 
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -73,6 +73,8 @@ pub fn run_request(
             allow_older: run.allow_older,
             allow_removals: run.allow_removals,
             again: run.again,
+            // The timer would apply a bad manifest and roll it back, again and again.
+            retry: !run.subject.starts_with(super::apply::TIMER_DIRECTORY),
             ..request.waivers
         },
         provenance: Provenance {

@@ -608,7 +608,9 @@ pub(crate) fn check_hold(
     };
     let is_held = [release, &of_version_0_3].iter().any(|name| held.contains(&name.to_string()));
 
-    if is_held && !request.waivers.again {
+    let may_retry =
+        is_held && request.waivers.retry && completed.is_none() && has_failed(request, release)?;
+    if is_held && !request.waivers.again && !may_retry {
         let notes = completed
             .into_iter()
             .flat_map(|note| [note.message.clone()].into_iter().chain(note.hint.clone()))
@@ -632,6 +634,14 @@ pub(crate) fn check_hold(
         lift_hold(request, owner)?;
     }
     Ok(None)
+}
+
+/// Returns true if the last undo of this release was the automatic one after its failure.
+fn has_failed(request: &NodeRequest, release: &ReleaseIdentity) -> Result<bool, StoreError> {
+    let logs = UndoLogs::of(&request.state_dir)?.list();
+    let of_release = logs.iter().filter(|log| log.header.release == release.to_string());
+    let last = of_release.filter_map(|log| log.header.undo.as_ref()).next_back();
+    Ok(last.is_some_and(|undo| undo.cause == UndoCause::Failure))
 }
 
 fn lift_hold(request: &NodeRequest, owner: &OwnerName) -> Result<(), StoreError> {
