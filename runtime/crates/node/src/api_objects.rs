@@ -15,7 +15,7 @@ use serde_json::Value as Json;
 
 use crate::apply::Row;
 use crate::removals::decide::{DECLARE_ABSENT, UNKNOWN_CREATOR};
-use crate::removals::{old_object_address, stuck_ending};
+use crate::removals::{old_object_address, stuck_ending, stuck_unless_disowned};
 use crate::resolve::ResolvedResource;
 
 /// Returns the object of a resource whose type is for an API.
@@ -40,7 +40,7 @@ pub(crate) fn object_of(resolved: &ResolvedResource) -> Option<ApiObjectId> {
 /// The list during one walk.
 pub(crate) struct ApiObjectList {
     entries: Mutex<ApiObjects>,
-    /// Objects that a resource has had its turn for, or that are already reported as stuck.
+    /// Objects that a resource has had its turn for, or whose fate is already reported.
     handled: Mutex<BTreeSet<ApiObjectId>>,
 }
 
@@ -49,8 +49,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl ApiObjectList {
-    pub(crate) fn new(entries: ApiObjects, stuck: BTreeSet<ApiObjectId>) -> Self {
-        Self { entries: Mutex::new(entries), handled: Mutex::new(stuck) }
+    pub(crate) fn new(entries: ApiObjects, decided: BTreeSet<ApiObjectId>) -> Self {
+        Self { entries: Mutex::new(entries), handled: Mutex::new(decided) }
     }
 
     pub(crate) fn get(&self, object: &ApiObjectId) -> Option<ApiObjectEntry> {
@@ -81,7 +81,6 @@ impl ApiObjectList {
             let mut resources = catalog.resources.iter().zip(rows).zip(reports);
             if !entry.awaits_deletion()
                 || handled.contains(object)
-                || catalog.is_in_skipped_role(&entry.resource)
                 || resources.any(|((resource, row), report)| {
                     waits_for_turn(object, entry, resource, row, report.outcome)
                 })
@@ -94,15 +93,26 @@ impl ApiObjectList {
             if reports.iter().chain(others).chain(&stuck).any(|report| report.id == id) {
                 id = old_object_address(&id, claim).unwrap_or(id);
             }
-            let ending =
-                stuck_ending(&id, UNKNOWN_CREATOR, DECLARE_ABSENT, &catalog.owner, Some(claim));
+            let is_skipped = catalog.is_in_skipped_role(&entry.resource)
+                || reports.iter().any(|report| {
+                    report.id == entry.resource && report.outcome == Outcome::Skipped
+                });
+            let ending = if is_skipped {
+                let why = format!(
+                    "`{}` is skipped, but the object that it had may still give access; {DECLARE_ABSENT}",
+                    entry.resource
+                );
+                stuck_unless_disowned(&id, &why, &catalog.owner, Some(claim))
+            } else {
+                stuck_ending(&id, UNKNOWN_CREATOR, DECLARE_ABSENT, &catalog.owner, Some(claim))
+            };
             stuck.push(ending.into_report(id));
         }
         stuck
     }
 }
 
-/// Returns true if the resource has not finished its turn, and a later turn may look after the object.
+/// Returns true if the resource has failed or is blocked, and its next turn may look after the object.
 fn waits_for_turn(
     object: &ApiObjectId,
     entry: &ApiObjectEntry,
@@ -115,10 +125,8 @@ fn waits_for_turn(
     let was_declared = resource.id == entry.resource || recorded == Some(object);
     match outcome {
         Outcome::Changed | Outcome::Unchanged | Outcome::WouldChange => false,
-        // The catalog does not say which object a resource names if it is always skipped.
-        Outcome::Skipped | Outcome::NoProvider => {
-            !resource.is_removal && (is_claimed || (was_declared && resource.claims.is_empty()))
-        }
+        // The object keeps giving access, and the catalog does not even say which object a skipped resource names.
+        Outcome::Skipped | Outcome::NoProvider => false,
         _ => is_claimed || was_declared,
     }
 }

@@ -154,10 +154,14 @@ impl Store {
     }
 }
 
-/// Makes each record that an undo has brought back agree with the list on who has created its object.
+/// Makes the list and the records that an undo has brought back agree. In doubt, an object is neither deleted nor forgotten.
 pub(crate) fn correct_records(connection: &Connection, owner: &OwnerName) -> rusqlite::Result<()> {
     let sql = "UPDATE recorded SET removal = json_remove(removal, '$.is_created') \
                WHERE owner = ?1 AND removal ->> '$.is_created' AND removal ->> '$.api_object' IS NOT NULL \
                AND removal -> '$.api_object' NOT IN (SELECT json(object) FROM api_objects WHERE owner = ?1 AND status = 'created')";
+    connection.execute(sql, [owner.as_str()])?;
+
+    let sql = "UPDATE api_objects SET deletes = 1 WHERE owner = ?1 AND NOT deletes AND json(object) IN \
+               (SELECT removal -> '$.api_object' FROM recorded WHERE owner = ?1 AND removal ->> '$.deletes')";
     connection.execute(sql, [owner.as_str()]).map(drop)
 }

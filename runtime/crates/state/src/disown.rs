@@ -225,8 +225,11 @@ impl Store {
             )?;
         }
         forget(&batch, owner, &disowned.forgotten)?;
-        for id in listed.keys().filter(|id| object.as_ref().is_none_or(|object| id.is(object))) {
-            batch.forget_api_object(owner, id)?;
+        // An undo can still bring a deleted object back, which then needs its entry.
+        for (id, entry) in &listed {
+            if entry.may_exist() && object.as_ref().is_none_or(|object| id.is(object)) {
+                batch.forget_api_object(owner, id)?;
+            }
         }
         for owed in &disowned.lapsed {
             batch.close_obligation(

@@ -284,6 +284,19 @@ scenario() {
     undo "$second" || true; undo "$first" || true; undo || true
     site 'k k one 3001'; apply && [ "$(ls 3001)" != k ] && exit 1
 
+    : A skipped resource neither hides an object, nor lets a shift of the addresses delete one.
+    skip() { sed -i 's/^text.*/&\nmeta {\ncontrol { if = false }\n}/' site.hcl; }
+    begin; site 'p a one 3001' 'q b one 3001'; exits 0 apply
+    skip; exits 3 apply; says 'is skipped, but'
+    site 'p b one 3001'; skip; exits 3 apply; holds b 'one -'
+
+    : Neither an undone switch to keep nor a disowning lets an undo bring an object back unnoticed.
+    begin; site 'a a one 3001' 'k k one 3001'; exits 0 apply
+    site 'a a two 3001' 'k k one 3001'; sed -i /^removed/d site.hcl; exits 0 apply; exits 0 undo
+    site 'k k one 3001'; exits 0 apply; runtime disown site --state-dir state
+    touch slow; exits 1 undo; rm slow
+    exits 3 apply
+
     : A creation that the server has refused leaves nothing to remove.
     begin; site 'a a one 3001'; echo exit 4 > hook; exits 1 apply
     site; exits 0 apply

@@ -150,7 +150,7 @@ impl Convergence<'_> {
             created_parts: joined.created_parts.clone(),
             api_objects: ApiObjectList::new(
                 joined.api_objects.clone(),
-                self.stuck_api_objects.clone(),
+                self.decided_api_objects.clone(),
             ),
             written_files: Default::default(),
             modules: self

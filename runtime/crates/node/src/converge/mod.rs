@@ -53,8 +53,8 @@ pub(crate) struct Convergence<'r> {
     stuck: Vec<ResourceReport>,
     /// See [`KeptObjects::stuck_departures`].
     stuck_departures: BTreeMap<ResourceId, Departure>,
-    /// See [`KeptObjects::stuck_api_objects`].
-    stuck_api_objects: BTreeSet<ApiObjectId>,
+    /// See [`KeptObjects::decided_api_objects`].
+    decided_api_objects: BTreeSet<ApiObjectId>,
     gated_access: Vec<GatedAccess>,
     confirmation: Arc<Confirmation>,
     /// True once a module has said that a change needs a reboot.
@@ -261,7 +261,7 @@ impl<'r> Convergence<'r> {
             secrets: None,
             stuck: Vec::new(),
             stuck_departures: BTreeMap::new(),
-            stuck_api_objects: BTreeSet::new(),
+            decided_api_objects: BTreeSet::new(),
             gated_access: Vec::new(),
             confirmation: Arc::default(),
             plans_reboot: Arc::default(),

@@ -98,7 +98,7 @@ impl Convergence<'_> {
         self.limit_removals(view, kept, id)?;
         self.stuck.append(&mut kept.stuck);
         self.stuck_departures = take(&mut kept.stuck_departures);
-        self.stuck_api_objects = take(&mut kept.stuck_api_objects);
+        self.decided_api_objects = take(&mut kept.decided_api_objects);
         self.gated_access = take(&mut kept.gated_access);
         Ok(())
     }
@@ -190,8 +190,11 @@ impl Convergence<'_> {
         kept.outdated = removals::history::outdated_claims(view, catalog, &claims.as_in_catalog)?;
 
         // Such an object is never left in place: the walk deletes it, or reports it as stuck.
-        for entry in view.api_objects(self.owner(), None)?.into_values() {
-            if entry.awaits_deletion() && kept.outdated.contains_key(&entry.resource) {
+        for (object, entry) in view.api_objects(self.owner(), None)? {
+            if entry.awaits_deletion()
+                && !kept.released_api_objects.contains_key(&object)
+                && kept.outdated.contains_key(&entry.resource)
+            {
                 kept.noted.insert(entry.resource);
             }
         }
@@ -324,6 +327,7 @@ impl Convergence<'_> {
 
         store.move_records(run, self.owner(), &joined.renamed)?;
         store.hand_over(&kept.shared)?;
+        store.put_api_objects(run, self.owner(), &kept.released_api_objects)?;
         undeclared::forget(store, &self.admitted, &joined.gone)?;
 
         // A module is on disk before its first intent, so that a later run can recover without the bundle.

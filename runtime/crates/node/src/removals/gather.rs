@@ -394,9 +394,15 @@ impl<'r> Survey<'r> {
             && self.last_apply.outcome(object.id) == Some(Outcome::Stuck)
             && !self.recorded.contains_key(&resource.id);
 
+        // Its record may be that of another object by now, for example after a shift of `for_each`.
+        let has_had_object = object.recorded.removal.api_object.is_some()
+            && self.recorded.get(&resource.id).is_some_and(|last| last.removal.is_created);
+
         resource.state == CatalogState::Skipped
             && resource.id.type_name == object.id.type_name
-            && (self.last_apply.outcome(&resource.id).is_none() || is_still_in_doubt)
+            && (self.last_apply.outcome(&resource.id).is_none()
+                || is_still_in_doubt
+                || has_had_object)
     }
 
     fn undeclared_content(

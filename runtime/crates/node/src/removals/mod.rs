@@ -34,7 +34,8 @@ use runtime_model::properties::Properties;
 use runtime_model::report::{Note, NoteKind, Outcome, ResourceReport, Severity};
 use runtime_state::journal::ResourceRecord;
 use runtime_state::{
-    ApiObjectEntry, ApiObjectId, ClaimHolding, DroppedPart, OldObjects, StateView, Store,
+    ApiObjectEntry, ApiObjectId, ApiObjects, ClaimHolding, DroppedPart, OldObjects, StateView,
+    Store,
 };
 
 pub(crate) use self::access::{GatedAccess, declares_entry};
@@ -75,8 +76,10 @@ pub(crate) struct KeptObjects {
     pub(crate) stuck: Vec<ResourceReport>,
     /// The facts about each of these objects, before the first change.
     pub(crate) stuck_departures: BTreeMap<ResourceId, Departure>,
-    /// Those of these objects that belong to an API.
-    pub(crate) stuck_api_objects: BTreeSet<ApiObjectId>,
+    /// Objects of APIs that are stuck, or that stay because of their type.
+    pub(crate) decided_api_objects: BTreeSet<ApiObjectId>,
+    /// The new entries of those that stay.
+    pub(crate) released_api_objects: ApiObjects,
     /// Deletions that must wait, each with the name of the resource that needs its object: a stuck resource, or one of another manifest.
     pub(crate) needed_by: BTreeMap<ResourceId, String>,
     /// Deletions whose files only runs have changed, so that no module needs to compare them.
@@ -277,9 +280,17 @@ impl Planner<'_> {
                 self.modules(id).ok().map(|modules| modules.module),
                 &deleted,
             );
-            departure.is_listed = api_object
-                .and_then(|id| listed.get(id))
-                .is_some_and(ApiObjectEntry::awaits_deletion);
+            if let Some((object, entry)) = api_object.and_then(|id| listed.get_key_value(id))
+                && entry.awaits_deletion()
+            {
+                if departure.data.is_some() || departure.is_permanent {
+                    let entry = ApiObjectEntry { deletes: false, ..entry.clone() };
+                    kept.released_api_objects.insert(object.clone(), entry);
+                    kept.decided_api_objects.insert(object.clone());
+                } else {
+                    departure.is_listed = true;
+                }
+            }
             if let (None, Some(name)) = (&departure.account, object.account())
                 && node.person_can_log_in(&name, |key| access::revoker(&deleted, key).is_none())
             {
@@ -333,7 +344,7 @@ impl Planner<'_> {
                     kept.retained.insert(id.clone());
                     let ending = stuck_ending(id, &why, &way_out, owner, claim);
                     kept.stuck.push(ending.into_report(id.clone()));
-                    kept.stuck_api_objects.extend(api_object.cloned());
+                    kept.decided_api_objects.extend(api_object.cloned());
                     kept.stuck_departures.insert(id.clone(), departure.clone());
                     if departure.obstacle.is_some() {
                         hold_back_required(id, &inventory.recorded, &mut kept.needed_by);
@@ -666,7 +677,7 @@ pub(crate) fn stuck_ending(
 }
 
 /// Adds the command that keeps the object to `why`. The object of a command has no claim, so its resource stands for it.
-fn stuck_unless_disowned(
+pub(crate) fn stuck_unless_disowned(
     id: &ResourceId,
     why: &str,
     owner: &OwnerName,

@@ -246,6 +246,18 @@ pub(crate) fn renames_left_to_rules(
             continue;
         }
 
+        // A removal knows when a skipped resource may declare the old object.
+        let is_skipped = |other: &Resource| {
+            other.state == CatalogState::Skipped && other.id.type_name == resource.id.type_name
+        };
+        if recorded.removal.api_object.is_some()
+            && recorded.removal.deletes
+            && !comparison.has_same_name(&last, &desired)
+            && admitted.catalog.resources.iter().any(is_skipped)
+        {
+            continue;
+        }
+
         let is_respelled = module
             .description()
             .naming_attributes()

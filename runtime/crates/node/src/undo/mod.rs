@@ -37,7 +37,7 @@ use runtime_model::status::Rollback;
 use runtime_model::undo_limits::UndoLimits;
 use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
 use runtime_state::{
-    FingerprintKey, HeldClaim, MAX_STORED_RUNS, RunKind, StateView, Store, StoreError,
+    ApiObjectId, FingerprintKey, HeldClaim, MAX_STORED_RUNS, RunKind, StateView, Store, StoreError,
     UndoneObject, UndoneRun,
 };
 
@@ -945,19 +945,17 @@ impl<'l> Selection<'l> {
             })
             .collect();
 
-        let LogHeader { run, owner, .. } = &self.target.header;
-        let mut deleted_later = view.api_objects(owner, Some(run))?;
-        deleted_later.retain(|_, entry| !entry.may_exist());
+        let changed_later = self.api_objects_changed_later(view)?;
 
         undo.keep_objects_of_others(|state, domain, key| {
             if let Some(owner) = others.get(&(domain, key.to_owned())) {
                 return Some(format!("`{owner}` declares it too"));
             }
-            // Whatever has that name now is somebody else's.
+            let is_of_state = |(object, _): &&(_, _)| api_objects::is_state_of(state, object);
             if state.change != ChangeKind::Deletion
-                && deleted_later.keys().any(|object| api_objects::is_state_of(state, object))
+                && let Some((_, reason)) = changed_later.iter().find(is_of_state)
             {
-                return Some("a later run has deleted it, or has not found it".to_owned());
+                return Some(reason.clone());
             }
             if state.change != ChangeKind::Creation {
                 return None;
@@ -998,6 +996,25 @@ impl<'l> Selection<'l> {
         }
 
         Ok(undo)
+    }
+
+    /// Returns the API objects that are no longer those of the run, each with the reason.
+    fn api_objects_changed_later(
+        &self,
+        view: &StateView,
+    ) -> Result<Vec<(ApiObjectId, String)>, StoreError> {
+        let mut objects = Vec::new();
+        for owner in view.owners()? {
+            for (object, entry) in view.api_objects(&owner, Some(&self.target.header.run))? {
+                if !entry.may_exist() {
+                    objects
+                        .push((object, "a later run has deleted it, or has not found it".into()));
+                } else if owner != self.target.header.owner {
+                    objects.push((object, format!("`{owner}` has taken it over")));
+                }
+            }
+        }
+        Ok(objects)
     }
 
     /// Returns the resources of the manifest whose record a later run has written.

@@ -19,9 +19,21 @@ impl ResourceTurn<'_> {
         }
 
         let listed = self.listed(&object);
-        let status = listed.as_ref().map_or(ApiObjectStatus::Uncertain, |entry| entry.status);
-        let deletes = self.deletes_object(&self.record(None, None).removal)
+        let mut status = listed.as_ref().map_or(ApiObjectStatus::Uncertain, |entry| entry.status);
+        let deletes = self.record(None, None).removal.deletes
             || listed.as_ref().is_some_and(|entry| entry.deletes);
+
+        // The recorded object is gone. If this creation fails, no id tells the next object from that of a stranger.
+        if self.report.action == Action::Create
+            && self.selectors().stable_id.is_none()
+            && self.replaced.is_none()
+            && let Some(mut record) = self.own_record().cloned()
+        {
+            record.removal.is_created = false;
+            self.run.journal().keep(&self.run.owner, self.resolved.id(), record)?;
+            status = ApiObjectStatus::Uncertain;
+        }
+
         self.list(&object, status, deletes)?;
         Ok(listed.is_none())
     }
@@ -37,9 +49,9 @@ impl ResourceTurn<'_> {
         let former = former.and_then(|former| Some((former, self.listed(former)?)));
 
         if removal.is_created {
-            self.list(object, ApiObjectStatus::Created, self.deletes_object(removal))?;
+            self.list(object, ApiObjectStatus::Created, removal.deletes)?;
         } else if former.is_some() || self.listed(object).is_some() {
-            self.list(object, ApiObjectStatus::Uncertain, self.deletes_object(removal))?;
+            self.list(object, ApiObjectStatus::Uncertain, removal.deletes)?;
         }
         match former {
             Some((former, entry)) if former != object => self.list(former, entry.status, false),
@@ -50,7 +62,8 @@ impl ResourceTurn<'_> {
     /// Notes that the object does not exist. Its entry stays, since an undo can create it again.
     pub(super) fn list_as_deleted(&self) -> Result<(), JournalError> {
         let Some(object) = object_of(self.resolved) else { return Ok(()) };
-        let deletes = self.run.api_objects.get(&object).is_some_and(|entry| entry.deletes);
+        let deletes = self.is_undeclared()
+            || self.run.api_objects.get(&object).is_some_and(|entry| entry.deletes);
         self.list(&object, ApiObjectStatus::Deleted, deletes)
     }
 
@@ -83,11 +96,6 @@ impl ResourceTurn<'_> {
 
     fn listed(&self, object: &ApiObjectId) -> Option<ApiObjectEntry> {
         self.run.api_objects.get(object).filter(ApiObjectEntry::may_exist)
-    }
-
-    fn deletes_object(&self, removal: &Removal) -> bool {
-        let description = self.resolved.module().description();
-        removal.deletes && description.can_delete() && !description.holds_data
     }
 
     fn list(
