@@ -216,6 +216,12 @@ pub fn first_gate(
     gate.hold_revision = view.hold_revision;
     gate.canaries =
         nodes.iter().filter(is_canary).map(|node| gate.position(node.enrolment.id())).collect();
+
+    // A node that has missed the last roll call has reported too recently to be excused. Its failure would still count.
+    let silent = nodes.iter().filter(|node| node.status == NodeStatus::Silent);
+    gate.accepted_failures =
+        silent.map(|node| (gate.position(node.enrolment.id()), false)).collect();
+
     let mut kinds = BTreeMap::<_, Vec<_>>::new();
     for node in nodes.iter().filter(|node| is_live(node)) {
         let labels: Vec<_> =
