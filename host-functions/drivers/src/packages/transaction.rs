@@ -225,6 +225,12 @@ fn restore_holds(
 /// the change.
 fn simulation_error(error: HostCallError) -> HostCallError {
     match error {
+        // apt gives this advice only if packages were broken before.
+        HostCallError::Other(why) if why.contains("--fix-broken install") => {
+            HostCallError::WrongKind(format!(
+                "dpkg needs a repair, for example after a full disk; run `apt-get --fix-broken install`: {why}"
+            ))
+        }
         HostCallError::Other(why) => HostCallError::Unsupported(why),
         other => other,
     }
