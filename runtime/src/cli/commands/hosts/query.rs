@@ -215,10 +215,7 @@ fn undo_by_stage(hosts: &[Host], undo: impl Fn(&[Host]) -> Vec<Answer>) -> Vec<A
     let mut answers: Vec<Answer> = Vec::new();
     for stage in hosts.chunk_by(|first, second| first.stage == second.stage) {
         let has_failed = |answer: &Answer| {
-            !matches!(
-                Exit::of_code(Some(answer.code.into())),
-                Exit::Done | Exit::Changed | Exit::NotConverged
-            )
+            !matches!(Exit::of_code(Some(answer.code.into())), Exit::Done | Exit::Changed)
         };
         let failed: Vec<_> = hosts
             .iter()
@@ -236,7 +233,8 @@ fn undo_by_stage(hosts: &[Host], undo: impl Fn(&[Host]) -> Vec<Answer>) -> Vec<A
                 code: Exit::Failed.code(),
                 stdout: String::new(),
                 stderr: format!(
-                    "error: not undone, because {name} comes after it, and is not undone"
+                    "error: not undone, because {name} comes after it, and is not completely undone\n\
+                     hint: to undo this host anyway, select it alone with `--on`"
                 ),
             }),
         }));
