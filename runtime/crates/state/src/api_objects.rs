@@ -3,7 +3,7 @@
 //! A record belongs to an address, so a rename, a failure or an undo can lose it or bring an old one back. This list goes
 //! by the object. Only a confirmed deletion or a disowning ends an entry, and no undo restores one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use runtime_model::catalog::{Claim, ClaimedObject};
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
@@ -65,6 +65,8 @@ pub struct ApiObjectEntry {
     pub deletes: bool,
     /// The last resource that has declared the object.
     pub resource: ResourceId,
+    /// The settings of that resource, and the fingerprints of its secrets. Other credentials may not see the object.
+    pub login: BTreeSet<String>,
 }
 
 impl ApiObjectEntry {
@@ -99,6 +101,7 @@ fn from_row(row: &Row<'_>) -> rusqlite::Result<(ApiObjectId, ApiObjectEntry)> {
         status: word(row, "status", ApiObjectStatus::parse)?,
         deletes: row.get("deletes")?,
         resource: parsed(row, "resource")?,
+        login: read_or_null(row, "login")?.unwrap_or_default(),
     };
     Ok((read_or_null(row, "object")?.expect("the column is never null"), entry))
 }
@@ -109,16 +112,17 @@ impl Batch<'_> {
         run: &RunId,
         owner: &OwnerName,
         object: &ApiObjectId,
-        ApiObjectEntry { status, deletes, resource }: &ApiObjectEntry,
+        ApiObjectEntry { status, deletes, resource, login }: &ApiObjectEntry,
     ) -> Result<(), StoreError> {
-        let sql = "INSERT OR REPLACE INTO api_objects (owner, object, status, deletes, resource, sequence) \
-                   VALUES (?1, ?2, ?3, ?4, ?5, (SELECT sequence FROM runs WHERE run = ?6))";
+        let sql = "INSERT OR REPLACE INTO api_objects (owner, object, status, deletes, resource, login, sequence) \
+                   VALUES (?1, ?2, ?3, ?4, ?5, ?6, (SELECT sequence FROM runs WHERE run = ?7))";
         let values = params![
             owner.as_str(),
             object.to_column(),
             status.as_str(),
             deletes,
             resource.to_string(),
+            serde_json::json!(login).to_string(),
             run.as_str()
         ];
         self.connection().execute(sql, values).map(drop).map_err(self.failed("list an object"))

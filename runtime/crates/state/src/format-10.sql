@@ -8,6 +8,8 @@ CREATE TABLE api_objects (
     status TEXT NOT NULL CHECK (status IN ('created', 'uncertain', 'deleted')),
     deletes INTEGER NOT NULL CHECK (deletes IN (0, 1)),
     resource TEXT NOT NULL,
+    -- JSON list of the settings and of the fingerprints of the secrets that the resource has had.
+    login TEXT NOT NULL,
     -- Of the run that has written the row. The row outlives that run.
     sequence INTEGER NOT NULL,
     PRIMARY KEY (owner, object)

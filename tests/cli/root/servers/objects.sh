@@ -290,6 +290,16 @@ scenario() {
     skip; exits 3 apply; says 'is skipped, but'
     site 'p b one 3001'; skip; exits 3 apply; holds b 'one -'
 
+    : Nor does a move into a skipped role delete one.
+    begin; site 'a a one 3001' 'k k one 3001'; exits 0 apply
+    mkdir -p roles/app; : > roles/app/main.hcl
+    site 'k k one 3001'; printf '%s\n' 'role "app" {' 'source = "./roles/app"' 'meta {' 'control { if = false }' '}' '}' >> site.hcl
+    exits 3 apply; says '`role.app` may still need it'; holds a 'one -'
+
+    : New credentials that miss an object which a run may have created do not end its entry.
+    begin; site 'a a one 3001'; touch slow; exits 1 apply; rm slow
+    sed -i 's/^text.*/ensure = "absent"/; s/token-3001/token-stranger/' site.hcl; exits 1 apply; says 'credentials have changed'
+
     : Neither an undone switch to keep nor a disowning lets an undo bring an object back unnoticed.
     begin; site 'a a one 3001' 'k k one 3001'; exits 0 apply
     site 'a a two 3001' 'k k one 3001'; sed -i /^removed/d site.hcl; exits 0 apply; exits 0 undo

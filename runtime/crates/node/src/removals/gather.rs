@@ -6,7 +6,8 @@ use host_access::{Domain, PATH};
 use host_functions::Node;
 use host_functions::retire::Retirement;
 use runtime_model::catalog::{
-    CatalogState, Claim, DIRECTORY_QUALIFIER, PERMISSIONS_QUALIFIER, REST_QUALIFIER, Resource,
+    Catalog, CatalogState, Claim, DIRECTORY_QUALIFIER, PERMISSIONS_QUALIFIER, REST_QUALIFIER,
+    Resource,
 };
 use runtime_model::description::ABSENT;
 use runtime_model::description::CONFIGURATION_BLOCK;
@@ -263,6 +264,10 @@ impl<'r> Survey<'r> {
                 let heir = self.possible_heir(object)?;
                 let is_certain = self.has_same_id(object, heir) == Some(true);
                 Some(if is_certain { Heir::Resource } else { Heir::Possible(heir.id.clone()) })
+            })
+            .or_else(|| {
+                let role = newly_skipped_role(&self.admitted.catalog, object.recorded)?;
+                Some(Heir::Possible(role.clone()))
             })
             .or_else(|| {
                 let is_shared = |other: &&ClaimHolding| {
@@ -529,6 +534,15 @@ fn is_respelled(resource: &Resource, held: &[Claim]) -> bool {
     held.iter().filter(|old| old.is_in_own_domain()).any(|old| {
         resource.claims.iter().any(|new| new.domain == old.domain && letters(new) == letters(old))
     })
+}
+
+/// Returns a skipped role that may declare the API object of `recorded`. The catalog has nothing of such a role.
+pub(super) fn newly_skipped_role<'c>(
+    catalog: &'c Catalog,
+    recorded: &ResourceRecord,
+) -> Option<&'c ResourceId> {
+    recorded.removal.api_object.as_ref()?;
+    catalog.skipped_roles.iter().find(|role| !recorded.removal.skipped_roles.contains(role))
 }
 
 fn api_object(claims: &[Claim]) -> Option<ApiObject> {

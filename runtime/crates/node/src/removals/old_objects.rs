@@ -253,7 +253,8 @@ pub(crate) fn renames_left_to_rules(
         if recorded.removal.api_object.is_some()
             && recorded.removal.deletes
             && !comparison.has_same_name(&last, &desired)
-            && admitted.catalog.resources.iter().any(is_skipped)
+            && (admitted.catalog.resources.iter().any(is_skipped)
+                || super::gather::newly_skipped_role(&admitted.catalog, &recorded).is_some())
         {
             continue;
         }

@@ -200,6 +200,9 @@ pub struct Removal {
     /// The object, if the type is for an API. The resource may already claim another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_object: Option<Box<crate::ApiObjectId>>,
+    /// For an object of an API: the roles that were skipped. A role that is skipped later may be the new place of the resource.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped_roles: Vec<ResourceId>,
     /// True if the manifest wants the object deleted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deletes: bool,

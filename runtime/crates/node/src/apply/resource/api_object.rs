@@ -1,6 +1,11 @@
 //! Tells the [list of API objects](crate::api_objects) what a turn does to its object.
 
+use std::collections::BTreeSet;
+
+use runtime_model::description::CONFIGURATION_BLOCK;
+use runtime_model::ids::SecretSlot;
 use runtime_model::report::{Action, RunMode};
+use runtime_model::secret::has_slot;
 use runtime_state::journal::{JournalError, Removal};
 use runtime_state::{ApiObjectEntry, ApiObjectId, ApiObjectStatus};
 
@@ -94,6 +99,31 @@ impl ResourceTurn<'_> {
         }
     }
 
+    /// Returns true if the resource is absent, and has other credentials than the run that may have created its object.
+    pub(super) fn is_absent_with_new_login(&self) -> bool {
+        let Some(entry) = object_of(self.resolved).and_then(|object| self.listed(&object)) else {
+            return false;
+        };
+        // A type with a constant `origin` may have its token among the attributes of the object.
+        let has_shared_login = self.resolved.secrets.iter().any(is_configuration_slot);
+        let login = self.login(|slot| !has_shared_login || is_configuration_slot(slot));
+        self.is_absent()
+            && !self.resolved.is_removal()
+            && entry.deletes
+            && !login.is_subset(&entry.login)
+    }
+
+    /// Returns the settings of the resource, and the fingerprints of those of its secrets that `counts` selects.
+    fn login(&self, counts: impl Fn(&SecretSlot) -> bool) -> BTreeSet<String> {
+        let desired = self.resolved.desired.json();
+        let settings = desired[CONFIGURATION_BLOCK].as_object().into_iter().flatten();
+        let settings = settings
+            .filter(|(_, value)| !has_slot(value))
+            .map(|(name, value)| format!("{name}={value}"));
+        let slots = self.resolved.secrets.iter().filter(|slot| counts(slot));
+        settings.chain(slots.filter_map(|slot| self.run.fingerprints.of_value(slot))).collect()
+    }
+
     fn listed(&self, object: &ApiObjectId) -> Option<ApiObjectEntry> {
         self.run.api_objects.get(object).filter(ApiObjectEntry::may_exist)
     }
@@ -104,7 +134,8 @@ impl ResourceTurn<'_> {
         status: ApiObjectStatus,
         deletes: bool,
     ) -> Result<(), JournalError> {
-        let entry = ApiObjectEntry { status, deletes, resource: self.resolved.id().clone() };
+        let resource = self.resolved.id().clone();
+        let entry = ApiObjectEntry { status, deletes, resource, login: self.login(|_| true) };
         if self.run.mode == RunMode::Apply && self.run.api_objects.set(object, &entry) {
             self.run.journal().list(&self.run.owner, object.clone(), entry)?;
         }

@@ -190,7 +190,9 @@ impl ResourceTurn<'_> {
             }
             _ => false,
         };
-        is_missed && self.replaced.is_none() && self.has_new_login()
+        let misses_listed =
+            || matches!(result, Ok(CheckResult::InSync(_))) && self.is_absent_with_new_login();
+        (is_missed && self.replaced.is_none() && self.has_new_login()) || misses_listed()
     }
 
     fn has_new_login(&self) -> bool {

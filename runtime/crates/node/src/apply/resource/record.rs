@@ -142,6 +142,9 @@ impl ResourceTurn<'_> {
                 || self.recorded().is_some_and(|recorded| recorded.removal.deletes));
         if self.resolved.removed() == Removed::Delete || is_of_hotfix {
             removal.deletes = true;
+            if removal.api_object.is_some() {
+                removal.skipped_roles.clone_from(&self.resolved.catalog().skipped_roles);
+            }
             removal.has_own_configuration = self.resolved.resource().has_own_configuration;
             let is_for_api = self.resolved.admitted().is_for_api();
             let slots = self.resolved.secrets.iter();
