@@ -300,6 +300,16 @@ scenario() {
     begin; site 'a a one 3001'; touch slow; exits 1 apply; rm slow
     sed -i 's/^text.*/ensure = "absent"/; s/token-3001/token-stranger/' site.hcl; exits 1 apply; says 'credentials have changed'
 
+    : Nor does a second attempt with them.
+    sed -i 's/^ensure.*/text = "one"/' site.hcl; echo exit 4 > hook; exits 1 apply
+    sed -i 's/^text.*/ensure = "absent"/' site.hcl; exits 1 apply; says 'credentials have changed'
+
+    : A replacement deletes no object of another project.
+    begin; mkdir -p shop blog; cp object.wasm shop; cp object.wasm blog
+    for project in shop blog; do site "a $project one 3001"; sed 1,4d site.hcl > $project/site.hcl; done
+    in_project() { runtime apply $1/site.hcl --var token=unused --policy policy.hcl --state-dir state; }
+    exits 0 in_project shop; exits 1 in_project blog; says 'another project'; holds shop 'one -'
+
     : Neither an undone switch to keep nor a disowning lets an undo bring an object back unnoticed.
     begin; site 'a a one 3001' 'k k one 3001'; exits 0 apply
     site 'a a two 3001' 'k k one 3001'; sed -i /^removed/d site.hcl; exits 0 apply; exits 0 undo

@@ -19,7 +19,14 @@ impl ResourceTurn<'_> {
     pub(super) fn list_before_change(&self) -> Result<bool, JournalError> {
         let Some(object) = object_of(self.resolved) else { return Ok(false) };
         let has_secret = !self.resolved.secrets.iter().all(is_configuration_slot);
-        if self.is_absent() || (self.report.action != Action::Create && !has_secret) {
+        if self.is_absent() {
+            // These credentials have just seen the object.
+            if let Some(entry) = self.listed(&object) {
+                self.list(&object, entry.status, entry.deletes)?;
+            }
+            return Ok(false);
+        }
+        if self.report.action != Action::Create && !has_secret {
             return Ok(false);
         }
 
@@ -39,7 +46,13 @@ impl ResourceTurn<'_> {
             status = ApiObjectStatus::Uncertain;
         }
 
-        self.list(&object, status, deletes)?;
+        // The credentials of an earlier attempt may have created an object that these do not see, and the other way round.
+        let mut login = self.login(|_| true);
+        if let (Action::Create, Some(earlier)) = (self.report.action, &listed) {
+            login.retain(|item| earlier.login.contains(item));
+        }
+        let resource = self.resolved.id().clone();
+        self.put(&object, ApiObjectEntry { status, deletes, resource, login })?;
         Ok(listed.is_none())
     }
 
@@ -135,7 +148,10 @@ impl ResourceTurn<'_> {
         deletes: bool,
     ) -> Result<(), JournalError> {
         let resource = self.resolved.id().clone();
-        let entry = ApiObjectEntry { status, deletes, resource, login: self.login(|_| true) };
+        self.put(object, ApiObjectEntry { status, deletes, resource, login: self.login(|_| true) })
+    }
+
+    fn put(&self, object: &ApiObjectId, entry: ApiObjectEntry) -> Result<(), JournalError> {
         if self.run.mode == RunMode::Apply && self.run.api_objects.set(object, &entry) {
             self.run.journal().list(&self.run.owner, object.clone(), entry)?;
         }

@@ -395,7 +395,7 @@ impl ResourceTurn<'_> {
     }
 
     /// Returns true if the block `configuration` of a record names another place than that of today.
-    fn has_other_location(&self, recorded: &ResourceRecord) -> bool {
+    pub(super) fn has_other_location(&self, recorded: &ResourceRecord) -> bool {
         let last = self.recorded_desired_state(recorded).json();
         let desired = self.resolved.desired.json();
         let description = self.resolved.module().description();

@@ -60,15 +60,26 @@ impl ResourceTurn<'_> {
         }
 
         let (relocating, is_same_claim) = self.relocating_changes(&object)?;
-        let is_other = self.finds_other_object(&object, result)
-            || (self.replaced.is_some() && needed.is_some() && action != Action::Create);
+        let is_for_api = self.resolved.admitted().is_for_api();
+        let is_found_after_deletion =
+            self.replaced.is_some() && action != Action::Create && (needed.is_some() || is_for_api);
+        let is_other = self.finds_other_object(&object, result) || is_found_after_deletion;
+
+        // Neither the claim nor the id tells the objects of two places apart.
+        let has_other_place =
+            is_for_api && self.recorded().is_some_and(|last| self.has_other_location(last));
+        let has_recorded_id = if has_other_place {
+            Some(false)
+        } else {
+            self.found_id.is_some().then(|| self.has_recorded_id())
+        };
         let sighting = Sighting {
             action: needed.map(|needed| needed.action),
             adopts: self.resolved.resource().adopts,
             is_absent: self.is_absent(),
             is_moved: !relocating.is_empty(),
             is_same_claim,
-            has_recorded_id: self.found_id.is_some().then(|| self.has_recorded_id()),
+            has_recorded_id,
             is_other,
             has_replacing_edit: is_other && needed.is_none() && self.changes_replacing_input()?,
             has_saved_plan: self.run.approval.is_some(),
@@ -301,6 +312,15 @@ impl ResourceTurn<'_> {
             let why = "no run of this node created it";
             return Err(self.replacement_refusal(&self.report.changes, why, hint));
         }
+        // Another project may have the same name, and the same address for another object.
+        if is_relocation
+            && recorded.is_some_and(|last| !self.run.project.may_delete(last.removal.project))
+        {
+            let why = "this manifest has no name, and the old object may belong to another project";
+            let hint = "give each project its own `manifest { name = \"…\" }`; for the same project, pass `--allow-removals`";
+            return Err(self.replacement_refusal(&self.report.changes, why, hint));
+        }
+
         let is_foreign = !self.resolved.resource().adopts && !is_created;
         self.check_replacement(
             self.report.changes.iter().map(|change| &change.attribute),
