@@ -17,6 +17,7 @@
 # - A change of `extra_config`, and the first or last network in `from`, restart the server. A value from `ALTER SYSTEM` overrides `extra_config`.
 # - **No database is ever deleted.** If one leaves `databases`, its login is turned off.
 # - Debian 12 has version 15, Debian 13 has 17, Ubuntu 24.04 has 16, and Ubuntu 26.04 has 18. `validate` and `compile` do not know the system, so they need `version` or `--target`.
+# - Several manifests can use the role on one server, each with its own databases. Give all of them the same `version`, `from` and `extra_config`.
 # - For backups, see `prepare` in the role `backup`.
 
 manifest {
@@ -93,12 +94,14 @@ resource "block" "settings" {
   }
 }
 
+# Each database has its own block, so that several manifests can use the role.
 resource "block" "access" {
-  path    = "${local.directory}/pg_hba.conf"
-  name    = "role postgresql"
-  content = <<-EOT
-    %{ for pair in setproduct(keys(var.databases), local.networks) ~}
-    hostssl "${pair[0]}" "${local.owners[pair[0]]}" ${pair[1]} scram-sha-256
+  for_each = local.is_open ? var.databases : {}
+  path     = "${local.directory}/pg_hba.conf"
+  name     = "role postgresql, database ${each.key}"
+  content  = <<-EOT
+    %{ for network in local.networks ~}
+    hostssl "${each.key}" "${local.owners[each.key]}" ${network} scram-sha-256
     %{ endfor ~}
   EOT
   meta {
@@ -116,16 +119,25 @@ resource "firewall_rule" "postgresql" {
 }
 
 resource "service" "postgresql" {
-  name      = "postgresql"
-  ensure    = "running"
-  enabled   = true
-  reload_on = [block.access]
+  name    = "postgresql"
+  ensure  = "running"
+  enabled = true
   meta {
     subscribe = [block.settings]
     health {
       command = ["/usr/bin/pg_isready"]
       tries   = 30
     }
+  }
+}
+
+# With `reload_on`, two manifests would declare the service differently.
+resource "service" "reload" {
+  name       = "postgresql"
+  on_refresh = "reload"
+  meta {
+    require   = [service.postgresql]
+    subscribe = [block.access]
   }
 }
 

@@ -17,6 +17,22 @@ sql second 'table note'; not sql first 'select 1'
 change 'password = sensitive("second"),' ''; not sql second 'select 1'
 change 'extensions =' 'password = sensitive("second"), &'
 
+# A second manifest has a database of its own.
+cat > other.hcl << 'END'
+manifest {
+  name    = "other"
+  removed = "delete"
+}
+role "postgresql" {
+  databases    = { wiki = { password = sensitive("third") } }
+  from         = ["10.0.0.1"]
+  extra_config = "work_mem = 9MB"
+}
+END
+exits 2 apply other.hcl; exits 0 apply; exits 0 apply other.hcl
+outside env PGPASSWORD=third psql -h 10.0.0.2 -U wiki -c 'select 1'; sql second 'table note'
+sed -i '5,$d' other.hcl; exits 2 apply other.hcl --allow-removals; sql second 'table note'; exits 0 apply
+
 # A right that somebody has given by hand ends.
 su postgres -c 'psql -c "alter role shop superuser"'; exits 2 apply
 test "$(sql second 'show is_superuser')" = off
