@@ -58,6 +58,7 @@ mod systemd;
 #[cfg(target_os = "linux")]
 pub mod undo;
 
+pub use containers::DeclaredContainer;
 pub use shared::{bindings, contract};
 #[cfg(target_os = "linux")]
 pub use shared::{

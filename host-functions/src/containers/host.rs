@@ -1,14 +1,17 @@
 //! Host functions of `containers`. No trace repeats them.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use container_settings::syntax::{self, Mount};
-use container_settings::{CreateRequest, Engine, InvalidSetting, Settings};
+use container_settings::{CreateRequest, Engine, Inspection, InvalidSetting, Settings};
 use host_access::objects::{PRIVILEGED, USE};
 use host_access::{AccessRequest, Domain, Operation, SecretForm};
 use host_access::{AssetUse, Permission};
 use host_base::error::HostCallError;
-use host_drivers::engines::api::{EngineApi, items};
+use host_base::known_secrets::MASK;
+use host_drivers::engines::api::{EngineApi, items, text};
+use host_drivers::engines::{MigrationEnd, failed, stand_in};
 use zeroize::Zeroizing;
 
 use crate::processes::MAX_TEXT_BYTES;
@@ -93,22 +96,76 @@ impl Declaration {
         else {
             return Ok(());
         };
-        let mut log = api.last_log_lines(name)?;
+        let log = self.end_of_log(context, api, name)?;
+        Err(api.failure(&format!("the container {problem}; its log: {log}")))
+    }
+
+    fn has_secret(&self) -> bool {
+        self.values.iter().flat_map(GuestText::slots).next().is_some()
+    }
+
+    /// Returns the end of the log of the container `name` for a message.
+    fn end_of_log(
+        &self,
+        context: &HostContext,
+        api: &EngineApi<'_>,
+        name: &str,
+    ) -> Result<String, HostCallError> {
         // The log may repeat a secret in any form.
-        let slots: Vec<_> = self.values.iter().flat_map(GuestText::slots).collect();
-        if !slots.is_empty() {
-            context.reveal_text(
-                &self.settings.name,
-                std::mem::replace(&mut log, "`--reveal` shows it".to_owned()),
-                slots,
-            );
+        if self.has_secret() {
+            self.reveal_log(context, api, name)?;
+            return Ok("`runtime plan --reveal` shows it".to_owned());
         }
+
+        let log = api.last_log_lines(name)?;
         context.node().known_secrets().note_output(log.as_bytes());
-        let end = &log[log.floor_char_boundary(log.len().saturating_sub(500))..];
-        Err(api.failure(&format!(
-            "the container {problem}; its log: {}",
-            if end.is_empty() { "(empty)" } else { end }
-        )))
+        let end = &log[log.floor_char_boundary(log.len().saturating_sub(400))..];
+        Ok(if end.is_empty() { "(empty)" } else { end }.to_owned())
+    }
+
+    /// Shows the log of the container `name`, if the run has `--reveal`.
+    fn reveal_log(
+        &self,
+        context: &HostContext,
+        api: &EngineApi<'_>,
+        name: &str,
+    ) -> Result<(), HostCallError> {
+        let mut log = api.last_log_lines(name)?;
+
+        // The container may have got an earlier value of a secret.
+        let variables = self.settings.environment.iter().zip(&self.values);
+        let found = api.container(name)?.unwrap_or_default();
+        for (variable, _) in variables.filter(|(_, value)| value.slots().next().is_some()) {
+            let mut values = items(&found["Config"]["Env"])
+                .filter_map(|line| text(line).strip_prefix(variable.as_str())?.strip_prefix('='));
+            if let Some(value) = values.find(|value| !value.trim().is_empty()) {
+                log = log.replace(value, MASK);
+            }
+        }
+
+        let slots = self.values.iter().flat_map(GuestText::slots);
+        context.reveal_text(&self.settings.name, log, slots);
+        Ok(())
+    }
+
+    /// Fails with the end of its log unless the migration succeeds. Returns true if it has run.
+    fn migrate(
+        &self,
+        context: &HostContext,
+        api: &EngineApi<'_>,
+        old: Option<&Inspection>,
+    ) -> Result<bool, HostCallError> {
+        let problem = match api.migrate(&self.settings, &self.variables(context)?, old)? {
+            MigrationEnd::NotNeeded => return Ok(false),
+            MigrationEnd::Succeeded => return Ok(true),
+            MigrationEnd::Failed(code) => format!("the migration has exited with code {code}"),
+            MigrationEnd::Interrupted(code) => format!(
+                "the migration of an interrupted run has exited with code {code}; check your data, because the next apply runs it again"
+            ),
+        };
+        let kept = if old.is_some() { "; the old container is unchanged" } else { "" };
+        let log = self.end_of_log(context, api, &failed(&self.settings.name))?;
+        Err(api.failure(&format!("{problem}{kept}; its log: {log}")))
     }
 }
 
@@ -181,7 +238,19 @@ impl wit::Host for HostContext {
         }
         let settings = &declaration.settings;
         let api = self.engine_api(declaration.settings.engine);
-        let Some(reported) = api.container(&settings.name)? else { return Ok(None) };
+        let reported = api.container(&settings.name)?;
+        self.note_inspection(settings, reported.is_some());
+
+        let failed_attempt =
+            api.container(&failed(&settings.name))?.map(|_| failed(&settings.name));
+        if let Some(name) = &failed_attempt
+            && self.phase() == host_access::Phase::Check
+            && self.node().revealed().is_some()
+        {
+            declaration.reveal_log(self, &api, name)?;
+        }
+
+        let Some(reported) = reported else { return Ok(None) };
         let mut inspection = api.inspection(&reported, settings.namespace_owner())?;
         api.inspect_deploy(settings, &mut inspection)?;
         if let Some(image) = &settings.image {
@@ -194,6 +263,9 @@ impl wit::Host for HostContext {
             }
         }
         api.inspect_changes(settings, &mut inspection);
+        if inspection.needs_replacement(settings) {
+            inspection.failed_attempt = failed_attempt;
+        }
         Ok(Some(serde_json::json!(inspection).to_string()))
     }
 
@@ -231,10 +303,25 @@ impl wit::Host for HostContext {
         self.mark_change();
         let api = self.engine_api(settings.engine);
         let serving = if action == Action::Replace { api.sole_process(name) } else { None };
-        let require_ready = |name: &str| {
-            declaration.require_health(self, &api, name, Duration::from_secs(start_timeout.into()))
+        // A message cannot show a log that may have a secret, so the container stays. If it cannot, it is removed as usual.
+        let keep_log = |container: &str| {
+            if declaration.has_secret() {
+                let _ = api.keep_as_failed(container, name);
+            }
+        };
+        let require_ready = |container: &str| {
+            let timeout = Duration::from_secs(start_timeout.into());
+            let health = declaration.require_health(self, &api, container, timeout);
+            if health.is_err() && container == stand_in(name) {
+                keep_log(container);
+            }
+            health
         };
         let start = || api.start(name).and_then(|()| require_ready(name));
+        let start_new =
+            || api.start(name).and_then(|()| require_ready(name).inspect_err(|_| keep_log(name)));
+        let may_have_migrated = Cell::new(false);
+        let has_migrated = Cell::new(false);
         let deploy = if settings.running { settings.deploy() } else { None };
         let change = || match action {
             Action::Replace => {
@@ -243,11 +330,18 @@ impl wit::Host for HostContext {
                     .container(name)?
                     .map(|reported| api.inspection(&reported, None))
                     .transpose()?;
+                may_have_migrated.set(true);
+                has_migrated.set(declaration.migrate(self, &api, old.as_ref())?);
+                may_have_migrated.set(has_migrated.get());
+
                 let request =
                     CreateRequest::new(settings, &declaration.variables(self)?, old.as_ref());
                 api.behind_stand_in(name, &request, deploy.as_ref(), &require_ready, || {
-                    api.replace(name, &request, &|| if settings.running { start() } else { Ok(()) })
-                })
+                    api.replace(name, &request, &|| {
+                        if settings.running { start_new() } else { Ok(()) }
+                    })
+                })?;
+                api.remove_attempts(name)
             }
             Action::Start => start().and_then(|()| api.dismiss_stand_in(name)),
             Action::Restart => {
@@ -261,14 +355,18 @@ impl wit::Host for HostContext {
             }
             Action::Stop => api.dismiss_stand_in(name).and_then(|()| api.stop(name)),
             Action::SetRestartPolicy => api.set_restart_policy(name, &settings.restart),
-            Action::Remove => api.dismiss_stand_in(name).and_then(|()| api.remove(name)),
+            Action::Remove => api.remove_with_helpers(name),
             Action::Recover => api.recover(name).and_then(|()| api.recover_after_upgrade(name)),
         };
         let changed = change();
 
         // A deploy whose stand-in has failed has never touched the old container.
-        if changed.is_err() && serving.is_some() && serving == api.sole_process(name) {
+        let is_untouched = || serving.is_some() && serving == api.sole_process(name);
+        if changed.is_err() && !may_have_migrated.get() && is_untouched() {
             self.clear_change_mark(changed_before);
+        }
+        if has_migrated.get() {
+            self.log.add(crate::log::Level::Info, "the migration has succeeded");
         }
         changed.and(self.node().note_containers())
     }

@@ -4,5 +4,7 @@ mod access;
 mod host;
 mod images;
 mod mounts;
+mod watch;
 
 pub(crate) use mounts::Redirection;
+pub use watch::DeclaredContainer;

@@ -29,6 +29,8 @@ pub enum ImpactKind {
     OpensPort,
     /// Other machines cannot connect.
     ClosesPort,
+    /// A command changes data that other servers may share. With `--on`, no other server changes at the same time.
+    Migrates,
 }
 
 impl ImpactKind {

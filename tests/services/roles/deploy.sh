@@ -15,6 +15,7 @@ build() {
     rm -rf image; mkdir -p image/bin image/cgi-bin; cp /usr/bin/busybox image/bin; ln -s busybox image/bin/sh
     printf '#!/bin/sh\nsleep ${QUERY_STRING:-2}; echo; echo %s\n' $1 | install /dev/stdin image/cgi-bin/slow
     printf '#!/bin/sh\necho Status: 500 Broken; echo\n' | install /dev/stdin image/cgi-bin/index.cgi
+    printf '#!/bin/sh\necho %s >> /uploads/migrations; echo "cannot use $KEY"; sleep 2; test ! -e /uploads/broken\n' $1 | install /dev/stdin image/bin/migrate
     [ $1 = broken ] || echo $1 > image/index.html
     tar -c -C image . | docker import --change "CMD httpd -h /; sleep ${2:-9999}; exit 1" - shop:$1
     docker save shop:$1 | gzip -1 > $1.tar.gz; docker rmi shop:$1
@@ -64,6 +65,22 @@ interrupt two "! $own"
 interrupt two "$own | grep two"
 long_visit; interrupt two "! $marked"
 runtime apply; serves two; exits 0 apply
+
+if [ $ROLE = nginx ]; then
+    uploads=$(docker volume inspect --format '{{.Mountpoint}}' uploads)
+    migrated() { test "$(xargs < $uploads/migrations)" = "$1"; }
+    cp site.hcl plain.hcl; choose one
+    sed -i 's|^  start_timeout.*|&\n  migration = ["/bin/migrate"]\n  environment = { KEY = sensitive("hidden-key") }|' site.hcl
+    exits 2 plan; grep 'migrates: .*/bin/migrate. in shop:one' output
+
+    touch $uploads/broken; exits 1 apply; grep 'migration has exited with code 1' output; not grep 'cannot use' output
+    exits 2 plan --reveal; grep 'cannot use (sensitive)' output; test "$(get https://shop.test)" = two
+    rm $uploads/broken; interrupt one "migrated 'one one'"; docker kill shop.runtime-migration.previous
+    exits 1 apply; grep 'interrupted run has exited with code 137' output; migrated 'one one'
+    interrupt one "migrated 'one one one'"; exits 2 apply; serves one; migrated 'one one one'
+    runtime undo --yes; serves two; migrated 'one one one'
+    cp plain.hcl site.hcl; runtime apply
+fi
 systemctl stop visitors; wc -l /root/answers; grep -q two /root/answers
 
 interrupt one "! $own"

@@ -21,6 +21,9 @@ const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 const HEALTH_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_RESTARTS: u64 = 5;
 
+/// An application that starts does not answer, or says 502 or 503. One that says 500 for this long is broken.
+const MAX_INTERNAL_ERROR_TIME: Duration = Duration::from_secs(30);
+
 /// Time in which a container that an undo starts must answer.
 const UNDO_START_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -214,7 +217,7 @@ impl EngineApi<'_> {
             .map(drop)
     }
 
-    fn rename(&self, name: &str, new_name: &str) -> Result<(), HostCallError> {
+    pub(super) fn rename(&self, name: &str, new_name: &str) -> Result<(), HostCallError> {
         self.container(name)?.map_or(Ok(()), |found| {
             self.act(text(&found["Id"]), &format!("rename?name={new_name}"))
         })
@@ -363,7 +366,8 @@ impl EngineApi<'_> {
         let change = || self.or_roll_back(name, || self.set_state(name, state));
         match state {
             Some(state) if state.is_started => self.as_deployed(name, state, change),
-            _ => change().and_then(|()| self.dismiss_stand_in(name)),
+            Some(_) => change().and_then(|()| self.dismiss_stand_in(name)),
+            None => change().and_then(|()| self.remove_with_helpers(name)),
         }
     }
 
@@ -486,6 +490,7 @@ impl EngineApi<'_> {
         let mut before = read()?;
         let last_restart = restarts(&before) + MAX_RESTARTS;
         let mut good_since = start;
+        let mut broken_since = start;
         let address =
             if name.ends_with(&stand_in("")) { STAND_IN_ADDRESS } else { Ipv4Addr::LOCALHOST };
         loop {
@@ -497,6 +502,9 @@ impl EngineApi<'_> {
             let is_good = is_steady && now["State"]["Status"] == "running" && problem.is_none();
             if !is_good {
                 good_since = Instant::now();
+            }
+            if !problem.as_ref().is_some_and(|problem| problem.ends_with(" with 500")) {
+                broken_since = Instant::now();
             }
             let is_proving = is_good && good_since.elapsed() < min_ready;
             match text(&now["State"]["Status"]) {
@@ -510,6 +518,7 @@ impl EngineApi<'_> {
                 _ if restarts(&now) >= last_restart => {
                     return Ok(Some("exits and restarts again and again".to_owned()));
                 }
+                _ if broken_since.elapsed() >= MAX_INTERNAL_ERROR_TIME => return Ok(problem),
                 _ if !is_proving && start.elapsed() >= timeout => {
                     return Ok(Some(format!(
                         "{} after {} seconds",

@@ -7,9 +7,12 @@ pub mod api;
 mod client;
 mod images;
 mod lifecycle;
+mod migration;
 mod mounts;
 mod stand_in;
 
 pub use api::EngineApi;
 pub use lifecycle::ContainerState;
+pub use migration::{MigrationEnd, failed};
 pub use mounts::BindMount;
+pub use stand_in::stand_in;

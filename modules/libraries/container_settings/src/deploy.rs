@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{CreateRequest, InvalidSetting, LABEL, Settings, require, syntax};
+use crate::{CreateRequest, Inspection, InvalidSetting, LABEL, Settings, require, syntax};
 
 /// Address on which the stand-in of a container publishes its port. The roles `nginx` and `caddy` have the same address.
 pub const STAND_IN_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 250);
@@ -91,6 +91,39 @@ impl Settings {
 }
 
 impl CreateRequest {
+    /// Returns the request for the container that runs the migration of `settings`. Nothing must take it for the application,
+    /// so it has no ports, addresses, aliases or labels of the application, and no health check.
+    pub fn of_migration(
+        settings: &Settings,
+        variables: &[String],
+        old: Option<&Inspection>,
+    ) -> Self {
+        let mut options = settings.options.clone();
+        options.retain(|option| {
+            let flag = option.split('=').next().unwrap_or_default();
+            !EXCLUSIVE_OPTIONS.contains(&flag) && !flag.contains("health")
+        });
+        let once = Settings {
+            command: settings.migration.clone(),
+            ports: Default::default(),
+            labels: Default::default(),
+            health: String::new(),
+            options,
+            restart: "no".to_owned(),
+            zero_downtime: None,
+            migration: Vec::new(),
+            ..settings.clone()
+        };
+
+        let mut request = Self::new(&once, variables, old);
+        request.body["Healthcheck"]["Test"] = serde_json::json!(["NONE"]);
+        request
+            .client_options
+            .iter_mut()
+            .for_each(|options| options.push("--no-healthcheck".into()));
+        request
+    }
+
     /// Returns how a run has deployed this container, if it had `zero_downtime`.
     pub fn deploy(&self) -> Option<Deploy> {
         serde_json::from_str::<crate::inspect::Declared>(self.body["Labels"][LABEL].as_str()?)
@@ -120,6 +153,24 @@ impl CreateRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn migration_has_limits_but_gets_no_requests() {
+        let settings = Settings {
+            migration: vec!["migrate".into()],
+            ports: ["80:80".into()].into(),
+            labels: [("traefik.enable".into(), "true".into())].into(),
+            options: ["--memory=1024", "--network-alias=shop"].map(Into::into).into(),
+            restart: "always".into(),
+            ..Settings::default()
+        };
+        let body = CreateRequest::of_migration(&settings, &["A=b".into()], None).body;
+
+        let host = serde_json::json!({ "Memory": 1024, "NetworkMode": "default", "RestartPolicy": { "Name": "no" } });
+        assert_eq!(body["HostConfig"], host);
+        assert_eq!((&body["Cmd"][0], &body["Env"][0]), (&"migrate".into(), &"A=b".into()));
+        assert!(body["NetworkingConfig"].is_null() && body["Labels"]["traefik.enable"].is_null());
+    }
 
     #[test]
     fn check_refuses_exclusive_settings() {

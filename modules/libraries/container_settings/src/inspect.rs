@@ -80,6 +80,9 @@ pub(crate) struct Declared {
     pub volumes: BTreeSet<String>,
     pub deploy: Option<crate::Deploy>,
     pub archive: Option<String>,
+    /// The migration that has succeeded in the image of the container.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub migration: Vec<String>,
 }
 
 /// A container on the node, without the values of its variables.
@@ -102,6 +105,9 @@ pub struct Inspection {
     pub keeps_restarting: bool,
     /// True if an interrupted deploy has left its stand-in.
     pub has_stand_in: bool,
+    /// Name of the container that has the log of a failed attempt to replace it.
+    #[serde(default)]
+    pub failed_attempt: Option<String>,
     /// Fault in its answer to the URL of `zero_downtime`, such as "answers `/` with 500".
     pub bad_answer: Option<String>,
     /// Names of the declared variables that it has with the declared value.
@@ -193,6 +199,7 @@ impl Inspection {
             has_log_defaults: false,
             keeps_restarting: false,
             has_stand_in: false,
+            failed_attempt: None,
             bad_answer: None,
             equal_variables: BTreeSet::new(),
             unsaved_paths: None,
@@ -213,6 +220,11 @@ impl Inspection {
     /// Returns how a run has deployed the container, if that run had `zero_downtime`.
     pub fn deploy(&self) -> Option<crate::Deploy> {
         self.declared.as_ref()?.deploy.clone()
+    }
+
+    /// Returns the migration that has succeeded in the image of the container. Empty if there was none.
+    pub fn migration(&self) -> &[String] {
+        self.declared.as_ref().map_or(&[], |declared| &declared.migration)
     }
 
     /// Returns true if a connection to this TCP port on `127.0.0.1` leads to the container.
@@ -593,6 +605,12 @@ impl Inspection {
                 self.is_started()
             },
             archive: wanted.archive.as_ref().and_then(|_| self.declared.as_ref()?.archive.clone()),
+            // To drop a migration changes nothing in the container.
+            migration: if wanted.migration.is_empty() {
+                Vec::new()
+            } else {
+                self.migration().to_vec()
+            },
             ..wanted.clone()
         }
     }

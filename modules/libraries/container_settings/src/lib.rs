@@ -79,6 +79,9 @@ pub struct Settings {
     pub min_ready_seconds: Option<u16>,
     /// Name of the asset with the archive of the image.
     pub archive: Option<String>,
+    /// Arguments that run once in each new image, in place of `command`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub migration: Vec<String>,
 }
 
 /// An attribute, and the rule that its value breaks.

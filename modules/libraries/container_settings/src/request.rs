@@ -156,6 +156,7 @@ impl CreateRequest {
             volumes: settings.volumes.clone(),
             deploy: settings.deploy(),
             archive: settings.archive.clone(),
+            migration: settings.migration.clone(),
         };
         let mut body = json!({ "Image": settings.image, "Env": variables, "User": settings.user, "Labels": settings.labels });
         body["Labels"][LABEL] = json!(declared).to_string().into();

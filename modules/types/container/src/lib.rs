@@ -68,6 +68,9 @@ struct Container {
     zero_downtime: Option<String>,
     /// Seconds for which a started container must run without a restart. Default: 5, or 10 with `zero_downtime`.
     min_ready_seconds: Option<u16>,
+    /// Arguments that run once in each new image, in place of `command`, before the new version starts, such as
+    /// `["bin/rails", "db:migrate"]`. **An undo does not reverse a migration.**
+    migration: Option<Vec<String>>,
     /// File in the project that `docker save` has written. The image then needs no registry.
     #[attribute(source)]
     archive: Option<String>,
@@ -214,6 +217,7 @@ impl Container {
             zero_downtime,
             min_ready_seconds,
             archive,
+            migration,
             ..
         } = self.clone();
         // After a reboot, podman starts only containers with `always`.
@@ -247,6 +251,7 @@ impl Container {
             zero_downtime,
             min_ready_seconds,
             archive,
+            migration: migration.unwrap_or_default(),
         }
     }
 
@@ -266,6 +271,7 @@ impl Container {
             restart,
             running,
             archive,
+            migration,
             ..
         } = found.settings(&self.settings());
         let hidden = environment
@@ -293,6 +299,7 @@ impl Container {
             restart,
             running,
             archive,
+            migration: Some(migration),
             ..self.clone()
         }
     }
@@ -351,6 +358,7 @@ impl Simple for Container {
     const REPLACING: &[&str] = &[
         "image",
         "archive",
+        "migration",
         "command",
         "entrypoint",
         "user",
@@ -403,6 +411,13 @@ impl Simple for Container {
         if let Some(setting) = settings.privileged_setting() {
             let subject = format!("the server to the container `{name}` (`{setting}`)");
             impacts.push(ImpactKind::GivesAccess.on(subject, "options"));
+        }
+        if !settings.migration.is_empty() {
+            let command = settings.migration.join(" ");
+            let image = settings.image_name();
+            let subject = format!("`{command}` in {image}, which no undo reverses");
+            let causes = ["image", "archive", "migration"];
+            impacts.extend(causes.map(|cause| ImpactKind::Migrates.on(&subject, cause)));
         }
         if !self.running {
             impacts.push(ImpactKind::Stops.on(format!("container {name}"), "running"));
@@ -460,6 +475,12 @@ impl Simple for Container {
         }
         if let Some(problem) = &found.bad_answer {
             log::warning(&format!("the container {problem}"));
+        }
+        if let Some(name) = &found.failed_attempt {
+            let engine = self.settings().engine.name();
+            log::info(&format!(
+                "the last attempt has failed; `runtime plan --reveal` shows its log, and so does `{engine} logs {name}`"
+            ));
         }
         if found.has_stand_in {
             log::warning(

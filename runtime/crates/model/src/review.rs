@@ -100,6 +100,8 @@ pub enum ImpactKind {
     EndsAccess,
     OpensPort,
     ClosesPort,
+    /// A command changes data that other servers may share.
+    Migrates,
 }
 
 /// An impact that holds while an object has a desired state. The contract describes it under `impacts`.

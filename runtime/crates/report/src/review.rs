@@ -27,6 +27,7 @@ pub enum Topic {
     EndsAccess,
     OpensPorts,
     ClosesPorts,
+    Migrates,
     Runs,
     NoUndo,
     NotShown,
@@ -44,6 +45,7 @@ impl Topic {
             Self::EndsAccess => "ends access:",
             Self::OpensPorts => "opens ports:",
             Self::ClosesPorts => "closes ports:",
+            Self::Migrates => "migrates:",
             Self::Runs => "runs:",
             Self::NoUndo => "no undo:",
             Self::NotShown => "not shown:",
@@ -60,6 +62,7 @@ impl Topic {
             ImpactKind::EndsAccess => Self::EndsAccess,
             ImpactKind::OpensPort => Self::OpensPorts,
             ImpactKind::ClosesPort => Self::ClosesPorts,
+            ImpactKind::Migrates => Self::Migrates,
         }
     }
 }

@@ -83,6 +83,8 @@ pub(crate) struct HostRun<'a> {
     pub(crate) has_drift: bool,
     /// True if the plan has a change that can lock the operator out.
     pub(crate) may_end_login: bool,
+    /// True if the plan has a migration, which must not overlap that of another host.
+    pub(crate) migrates: bool,
     /// The commits that have revoked access on the host, as far as the checkout contains them. `None` until the host is asked.
     pub(crate) contained_commits: Option<BTreeSet<String>>,
 }
@@ -345,6 +347,9 @@ impl HostRun<'_> {
         self.is_settled = self.change.is_empty();
         self.has_drift = plan.summary().drifted > 0;
         self.may_end_login = plan.may_end_login;
+        let mut impacts = plan.resources.iter().flat_map(|resource| &resource.impacts);
+        self.migrates =
+            impacts.any(|impact| impact.kind == runtime_model::review::ImpactKind::Migrates);
         let reboots = self.settings.options.may_reboot && plan.needs_reboot;
         let checked = self.check_commits(is_grave).and_then(|()| Ok(self.read_open_steps()?));
         let checked = checked.and_then(|()| if reboots { self.check_safeguards() } else { Ok(()) });

@@ -471,6 +471,7 @@ impl<'a> EstateRun<'a> {
             is_unhealthy: false,
             has_drift: false,
             may_end_login: false,
+            migrates: false,
             contained_commits: None,
         };
         if let Err(error) = session.map_or(Ok(()), |session| run.attach(session)) {
@@ -573,6 +574,7 @@ impl<'a> EstateRun<'a> {
         let option = self.settings.options.batch;
         let of_block = run.bundle.batch;
         let batch = match option.into_iter().chain(of_block).min() {
+            _ if run.migrates => 1,
             _ if run.change.is_empty() => option.unwrap_or(PARALLEL_HOSTS),
             Some(batch) => batch,
             None if self.settings.options.may_reboot => 1,

@@ -15,6 +15,7 @@ use runtime_model::review::{DeclaredImpact, Impact, ImpactKind};
 use serde_json::Value as Json;
 
 use super::Reviewed;
+use crate::resolve::ResolvedResource;
 
 /// Returns the files that an update deletes, and the keys and rules that its files gain or lose. `written_files` are those
 /// that get another content or are deleted.
@@ -151,6 +152,23 @@ impl Reviewed<'_> {
         };
         vec![Impact::new(ImpactKind::GivesAccess, subject)]
     }
+}
+
+/// Returns the migrations of a resource that waits for a value. A run on several hosts must know them in advance.
+pub(crate) fn migrations(assumed: &ResolvedResource, recorded: Option<Json>) -> Vec<Impact> {
+    let module = assumed.module();
+    let impacts_of = |state: &Json| {
+        module.validate(state).map(|validated| validated.review.impacts).unwrap_or_default()
+    };
+    if !module.is_builtin() || assumed.semantics().uses.is_empty() {
+        return Vec::new();
+    }
+
+    let recorded = recorded.as_ref().map(impacts_of);
+    let declared = impacts_of(&assumed.desired.json());
+    let mut impacts = compare(Action::Update, recorded.as_deref(), &declared, &[]);
+    impacts.retain(|impact| impact.kind == ImpactKind::Migrates);
+    impacts
 }
 
 /// Returns the impacts of a change from the `recorded` state to the `declared` one.

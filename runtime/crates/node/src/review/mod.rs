@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 pub(crate) use commands::user_of_run;
 use host_functions::Node;
-pub(crate) use impacts::of_files as impacts_of_files;
+pub(crate) use impacts::{migrations, of_files as impacts_of_files};
 use runtime_engine::{Module, ReviewFacts};
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::{Catalog, CatalogState, Resource};

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use runtime_engine::CheckResult;
+use runtime_engine::{CheckResult, on_large_stack};
 use runtime_model::description::is_within;
 use runtime_model::key::Key;
 use runtime_model::report::{Action, Change, ResourceReport};
@@ -52,6 +52,9 @@ pub(super) async fn compare_known_inputs(
         };
     }
 
+    let recorded = run.rows[resolved.index].record.as_ref().map(|record| record.inputs.json());
+    let migrations = on_large_stack(|| crate::review::migrations(&resolved, recorded));
+    ended.report.impacts.extend(migrations);
     ended
 }
 
