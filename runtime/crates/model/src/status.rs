@@ -9,6 +9,9 @@ use crate::ids::{OwnerName, ResourceId, RunId};
 pub struct ServerStatus {
     /// The newest apply or undo of each manifest.
     pub runs: Vec<LastRun>,
+    /// True if a run was at work during the checks. `runs` may then be empty.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_changing: bool,
     pub checks: Vec<CheckStatus>,
     /// Reason why the server needs a reboot.
     pub reboot: Option<String>,

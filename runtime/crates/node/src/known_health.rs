@@ -57,7 +57,7 @@ pub(crate) fn failures_of_others(
     own: &OwnerName,
 ) -> Result<Vec<ResourceReport>, StoreError> {
     let mut failures = Vec::new();
-    for (owner, id, mut checks) in stored(request, view)? {
+    for (owner, id, mut checks) in stored(request, Some(view))? {
         checks.retain(|check| {
             owner != *own
                 && check.when != Some(HealthTime::Status)
@@ -77,16 +77,17 @@ pub(crate) fn failures_of_others(
     Ok(failures)
 }
 
-/// Returns the stored checks, without those of disowned resources. The policy may no longer allow their commands.
+/// Returns the stored checks. The policy may no longer allow their commands. With a `view`, those of disowned resources are left out.
 pub(crate) fn stored(
     request: &NodeRequest,
-    view: &StateView,
+    view: Option<&StateView>,
 ) -> Result<Vec<(OwnerName, ResourceId, Vec<Health>)>, StoreError> {
     let all: ChecksByOwner = read_json(&request.state_dir.join(FILE_NAME)).unwrap_or_default();
     let mut stored = Vec::new();
     for (owner, resources) in all {
         for (id, checks) in resources {
-            if view.recorded(&owner, &id)?.is_some() {
+            let recorded = view.map(|view| view.recorded(&owner, &id)).transpose()?;
+            if recorded.is_none_or(|record| record.is_some()) {
                 stored.push((owner.clone(), id, checks));
             }
         }

@@ -20,6 +20,7 @@ mod converge;
 mod ending;
 mod error;
 mod foreign_modules;
+mod known_containers;
 mod known_health;
 mod last_run;
 mod linked_claims;

@@ -16,15 +16,13 @@ pub(super) fn run(
     args: &StatusArgs,
     environment: &Environment,
 ) -> Result<CommandResult, CommandError> {
-    let NodeStatus { runs, checks, rollbacks } = runtime_node::status(&context::node_request(
-        None,
-        &args.node,
-        RunMode::Noop,
-        environment,
-    )?)?;
+    let NodeStatus { runs, is_changing, checks, rollbacks } = runtime_node::status(
+        &context::node_request(None, &args.node, RunMode::Noop, environment)?,
+    )?;
     let reboot = args.node.state.root.is_none().then(host_drivers::reboot::reason).flatten();
     let found = ServerStatus {
         runs: runs.into_iter().filter_map(last_run).collect(),
+        is_changing,
         checks,
         reboot,
         rollbacks,

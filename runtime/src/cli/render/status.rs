@@ -22,7 +22,7 @@ pub(in crate::cli) fn exit(status: &ServerStatus) -> Exit {
         Exit::Failed
     } else if health(status) == Some(HealthStatus::Warning)
         || status.reboot.is_some()
-        || status.runs.is_empty()
+        || (status.runs.is_empty() && !status.is_changing)
         || has_run(&["incomplete", "partial", "undone"])
     {
         Exit::NotConverged
@@ -44,14 +44,21 @@ pub(in crate::cli) fn render(hosts: &[(&str, Result<ServerStatus, String>)]) -> 
                 }));
                 let rollbacks = status.rollbacks.iter().flat_map(Rollback::lines);
                 problems.extend(rollbacks.map(|text| format!("{host}: {text}")));
+                problems.extend(disown_hints(status).map(|text| format!("{host}: {text}")));
                 cells(status)
             }
             Err(error) => {
                 problems.push(format!("{host}: {error}"));
-                ["-", "-", "-", "no answer"].map(str::to_owned)
+                vec![["-", "-", "-", "no answer"].map(str::to_owned)]
             }
         };
-        rows.push([(*host).to_owned()].into_iter().chain(cells).map(|cell| line(&cell)).collect());
+        // Each further manifest of the host has a row of its own.
+        for (index, cells) in cells.into_iter().enumerate() {
+            let first = if index == 0 { *host } else { "" };
+            rows.push(
+                [first].into_iter().chain(cells.iter().map(String::as_str)).map(line).collect(),
+            );
+        }
     }
     let gap = (!problems.is_empty()).then(String::new);
     table(&rows, "")
@@ -62,7 +69,17 @@ pub(in crate::cli) fn render(hosts: &[(&str, Result<ServerStatus, String>)]) -> 
         .collect()
 }
 
-fn cells(status: &ServerStatus) -> [String; 4] {
+/// One of several manifests may be a forgotten experiment, which would keep the server from ever being in order.
+fn disown_hints(status: &ServerStatus) -> impl Iterator<Item = String> {
+    let runs = if status.runs.len() > 1 { status.runs.as_slice() } else { &[] };
+    let open = runs.iter().filter(|run| ["failed", "undone"].contains(&run.outcome.as_str()));
+    open.map(|LastRun { owner, .. }| {
+        format!("apply `{owner}` again, or give that manifest up with `runtime disown {owner}`")
+    })
+}
+
+/// Returns the cells for each manifest of a host, and at least one row.
+fn cells(status: &ServerStatus) -> Vec<[String; 4]> {
     let list = |texts: Vec<String>, none: &str| {
         if texts.is_empty() { none.to_owned() } else { texts.join("; ") }
     };
@@ -75,17 +92,22 @@ fn cells(status: &ServerStatus) -> [String; 4] {
         .iter()
         .filter(|check| check.status == HealthStatus::Ok)
         .filter_map(|check| check.message.clone());
-    [
-        list(status.runs.iter().map(run).collect(), "never"),
-        list(status.runs.iter().filter_map(|run| run.by.clone()).collect(), "-"),
+    let worst = health(status).map(|worst| worst.as_str().to_owned());
+    let mut of_host = Some([
         if status.reboot.is_some() { "needed" } else { "no" }.to_owned(),
-        list(
-            health(status)
-                .map(|worst| worst.as_str().to_owned())
-                .into_iter()
-                .chain(good_news)
-                .collect(),
-            "no checks",
-        ),
-    ]
+        list(worst.into_iter().chain(good_news).collect(), "no checks"),
+    ]);
+
+    let by = |run: &LastRun| run.by.clone().unwrap_or_else(|| "-".to_owned());
+    let mut runs: Vec<_> = status.runs.iter().map(|last| (run(last), by(last))).collect();
+    if runs.is_empty() {
+        let text = if status.is_changing { "running now" } else { "never" };
+        runs.push((text.to_owned(), "-".to_owned()));
+    }
+
+    let row = |(run, by)| {
+        let [reboot, health] = of_host.take().unwrap_or_default();
+        [run, by, reboot, health]
+    };
+    runs.into_iter().map(row).collect()
 }

@@ -37,7 +37,7 @@ use crate::run::{Work, run_ending};
 use crate::session::Session;
 use crate::time::now;
 use crate::undo::confirm::Confirmation;
-use crate::{known_health, migration, removals, rollbacks, undo, units};
+use crate::{known_containers, known_health, migration, removals, rollbacks, undo, units};
 
 /// An admitted bundle, with what the steps of its run pass on.
 pub(crate) struct Convergence<'r> {
@@ -228,7 +228,14 @@ impl Work for Convergence<'_> {
 
         // After a rollback, the health checks of the earlier release are still the right ones.
         if !is_undone {
-            known_health::store(self.request, &self.admitted.catalog, &report.resources)?;
+            let catalog = &self.admitted.catalog;
+            known_health::store(self.request, catalog, &report.resources)?;
+            known_containers::store(
+                self.request,
+                &session.context.node,
+                catalog,
+                &report.resources,
+            )?;
         }
 
         // After a version that has failed, the earlier one must still be allowed.
