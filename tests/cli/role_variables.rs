@@ -12,7 +12,7 @@ const RAW: [&str; 2] = ["extra_config", "prepare"];
 /// A block for each role with all its texts. A line break, a quote and a `;` at each `§` must be refused.
 /// The text at a `¶` may have any of them: the scripts in `services/roles` show that the real reader gets one value.
 const BLOCKS: [&str; 13] = [
-    r#"url = "https://a§"| services = ["a§"]"#,
+    r#"url = "https://a§"| ping_url = "https://a§"| services = ["a§"]"#,
     r#"repository = "/a¶"| password = "a¶"| paths = ["/a¶"]| schedule = "02:30§"| environment = { "A§" = "a¶" }| name = "a§"| ssh_key = "a¶"| host_key = "ssh-ed25519 AAAAa¶"| ping_url = "https://a§""#,
     r#"timezone = "UTC§"| time_servers = ["a§"]| journal_size = "1G§"| reboot_at = "04:00§"| packages = ["htop§"]"#,
     r#"sites = { "a.test§" = { root = "/a§", aliases = ["b.test§"] }, d = { redirect = "http://a§" }, c = { proxy = "a:1§" }, e = { upstreams = ["a:1§"] } }| email = "a@b.test§"| acme_server = "https://a§""#,

@@ -52,7 +52,7 @@ locals {
   check_containers = <<-EOT
     docker ps --quiet | xargs -r docker inspect --format '{{.Name}} {{.RestartCount}} {{.State.StartedAt}} {{.State.Status}} {{index .Config.Labels "runtime.declared"}}' |
     while read -r name restarts started status declared; do
-      if [ $status = restarting ] || [ $restarts -ge 3 -a $(($(date +%s) - $(date +%s -d $started))) -lt 60 ]; then
+      if [ $status = restarting ] || [ $restarts -ge 3 -a $(($(date +%s) - $(date +%s -d $started))) -lt 300 ]; then
         echo "the container $${name#/} keeps restarting; see docker logs $${name#/}"; exit 2
       fi
       # A container with `zero_downtime` has its URL in its label.

@@ -28,6 +28,15 @@ END
 systemctl start restic-backup; received hidden-check/start; received hidden-check/0
 status 0 'backup 0 h old'; grep 'certificates last' output
 
+# The watch sends one message for a fault that lasts, and one for its repair. The test starts each round itself.
+systemctl is-active alerts-watch.timer; systemctl stop alerts-watch.timer
+rounds() { : > /root/received; for round in $(seq $1); do systemctl start alerts-watch; done; }
+mount -t tmpfs -o size=1m none /mnt; head -c 1m /dev/zero > /mnt/full
+rounds 1; not test -s /root/received
+flock /var/lib/runtime/lock sh -c 'systemctl start alerts-watch; runtime status' | grep 'running now'; not test -s /root/received
+rounds 2; test "$(cat /root/received)" = "/hidden-topic $(uname -n) has a problem: role.alerts.file.disk_space; see runtime status"
+umount /mnt; rounds 3; test "$(grep -c 'works again' /root/received)/$(wc -l < /root/received)" = 1/1
+
 systemctl stop certbot.timer; status 1 'timer of certbot is off'; systemctl start certbot.timer
 # A rollback sends its reason, and nothing that the failed command has printed.
 cat > other.hcl << 'END'
@@ -44,7 +53,8 @@ runtime history >> output; not grep private-42 /root/received output
 sed -i 3,6d other.hcl; exits 2 apply other.hcl; status 0 'other: converged'; not grep 'rolled back' output
 
 systemctl start --no-block alert@moved; received moved; sleep 1; status 3 'not been delivered'
-change hidden-topic new/hidden-topic; received 'new/hidden-topic moved'; systemctl stop alert@moved; systemctl reset-failed
+change hidden-topic new/hidden-topic; systemctl stop alerts-watch.timer
+received 'new/hidden-topic moved'; systemctl stop alert@moved; systemctl reset-failed
 
 # The job of apt is real, and the upgrade is a program that fails, and then one that succeeds.
 systemctl stop apt-daily-upgrade.timer apt-daily-upgrade; : > /root/received

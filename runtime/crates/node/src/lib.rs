@@ -38,6 +38,7 @@ mod run;
 mod saved_plans;
 pub mod secrets;
 mod session;
+mod stored_program;
 mod stored_report;
 mod time;
 mod traces;

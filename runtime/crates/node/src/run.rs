@@ -11,7 +11,7 @@ use crate::error::NodeError;
 use crate::request::NodeRequest;
 use crate::session::Session;
 use crate::time::now_unix_ms;
-use crate::{last_run, recovery, stored_report};
+use crate::{last_run, recovery, stored_program, stored_report};
 
 /// Does `work`, and returns its report.
 pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Report, NodeError> {
@@ -37,6 +37,7 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
 
     // This step makes the run's own changes. From here on, a failure is an outcome in the report.
     let mut report = step("execute", || work.execute(session, id.as_ref(), prepared))?;
+    keep_program_current(session.request, &mut report);
     note_reboot(session.request, &mut report);
     note_container(session.request, &mut report);
     note_secrets_in_image(session, &mut report);
@@ -100,6 +101,12 @@ pub(crate) trait Work {
         _report: &mut Report,
     ) -> Result<(), NodeError> {
         Ok(())
+    }
+}
+
+fn keep_program_current(request: &NodeRequest, report: &mut Report) {
+    if report.run.is_some() && request.is_for_system() {
+        report.notes.extend(stored_program::keep_current());
     }
 }
 

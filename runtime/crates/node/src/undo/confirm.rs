@@ -6,7 +6,6 @@
 
 use std::fs;
 use std::os::fd::IntoRawFd as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,10 +21,10 @@ use runtime_state::undo_logs::{
     EXPIRED_FILE, PENDING_FILE, PendingConfirmation, UndoCause, UndoLogs, failed, read_json,
     write_json,
 };
-use rustix::fs::{AtFlags, CWD};
 
 use crate::error::NodeError;
 use crate::request::NodeRequest;
+use crate::stored_program;
 use crate::undo::{UndoRequest, undo_in_new_session};
 
 const CONFIRM_UNIT: &str = "runtime-confirm.service";
@@ -165,8 +164,8 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
     let logs = UndoLogs::of(&request.state_dir)?;
     let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
     let state = absolute(&request.state_dir);
-    let program = store_program(PROGRAM_PATH.into())
-        .or_else(|error| store_program(state.join(PROGRAM_IN_STATE)).or(Err(error)));
+    let program = stored_program::store(PROGRAM_PATH.into())
+        .or_else(|error| stored_program::store(state.join(PROGRAM_IN_STATE)).or(Err(error)));
     let program = program.map_err(|error| {
         NodeError::CannotAwaitConfirmation(format!(
             "cannot store the program as `{PROGRAM_PATH}`: {error}"
@@ -226,28 +225,6 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
         NodeError::CannotAwaitConfirmation(_) => error,
         error => NodeError::CannotAwaitConfirmation(host_access::text::error_chain(&error)),
     })
-}
-
-/// Puts this program at `path`, so that it outlasts an upgrade and a reboot. Returns that path.
-#[expect(clippy::disallowed_methods, reason = "stores this program")]
-fn store_program(path: PathBuf) -> std::io::Result<PathBuf> {
-    const OWN: &str = "/proc/self/exe";
-    let _ = fs::remove_file(&path);
-    let store = || {
-        let own = rustix::fs::stat(OWN)?;
-        // A hard link needs no space. But root must not run a file that another user can change.
-        let is_of_root = own.st_uid == 0 && own.st_mode & 0o022 == 0;
-        if !is_of_root || rustix::fs::linkat(CWD, OWN, CWD, &path, AtFlags::SYMLINK_FOLLOW).is_err()
-        {
-            let mut copy =
-                fs::File::options().write(true).create_new(true).mode(0o700).open(&path)?;
-            std::io::copy(&mut fs::File::open(OWN)?, &mut copy)?;
-        }
-        rustix::fs::access(&path, rustix::fs::Access::EXEC_OK)?;
-        path.ancestors().take(2).try_for_each(|object| fs::File::open(object)?.sync_all())
-    };
-    store().inspect_err(|_| drop(fs::remove_file(&path)))?;
-    Ok(path)
 }
 
 /// Removes all that awaits a confirmation.
