@@ -202,6 +202,10 @@ resource "file" "site" {
     %{ for address in each.value.upstreams ~}
       server ${address} fail_timeout=5s;
     %{ endfor ~}
+      # In a rolling deploy, one server can stop while the other is still left out.
+    %{ for address in each.value.upstreams ~}
+      server ${address} backup max_fails=0;
+    %{ endfor ~}
     }
 
     %{ endif ~}
@@ -227,7 +231,7 @@ resource "file" "site" {
       client_max_body_size ${each.value.max_body_size};
       set $runtime_request $remote_addr$uri;
       if ($runtime_request = 127.0.0.1/.well-known/runtime/version) {
-        return 200 ${substr(sha256(nonsensitive(jsonencode({ for name, value in each.value : name => value if name != "upstreams" || value != null }))), 0, 4)};
+        return 200 ${substr(sha256(nonsensitive(jsonencode({ for name, value in each.value : name => value if name != "upstreams" || value != null }))), 0, 4)}; # Shows the health check which version nginx has loaded.
       }
     %{ if each.value.redirect != null ~}
       location / {
