@@ -9,7 +9,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use testkit::machine::{Machine, Setup, System, ssh};
+use testkit::machine::{Machine, Setup, System, repositories, ssh};
 use testkit::markdown::blocks;
 
 use crate::services::acme::PEBBLE;
@@ -30,6 +30,8 @@ struct Reader {
     directory: PathBuf,
     /// Functions and variables that each command gets.
     prelude: String,
+    /// Texts of the files on a page, each with what the test has instead.
+    stand_ins: Vec<(&'static str, &'static str)>,
     /// Commands that have not done what their page shows.
     mismatches: Vec<String>,
 }
@@ -54,14 +56,15 @@ impl Reader {
             env!("CARGO_BIN_EXE_runtime"),
             program.display()
         );
-        Self { directory, prelude, mismatches: Vec::new() }
+        Self { directory, prelude, stand_ins: STAND_INS.into(), mismatches: Vec::new() }
     }
 
     fn follow(&mut self, page: &str) {
         let path = format!("{}/../docs/{page}.md", env!("CARGO_MANIFEST_DIR"));
         for block in blocks(&std::fs::read_to_string(path).unwrap()) {
             let text = block.lines.join("\n") + "\n";
-            let source = STAND_INS
+            let source = self
+                .stand_ins
                 .iter()
                 .fold(text.clone(), |text, (real, local)| text.replace(real, local));
             match block
@@ -199,6 +202,97 @@ fn rolling_deploy_works_as_written() {
     let machines = Vec::from_iter(hosts.machines.iter().map(|(name, machine)| (*name, machine)));
     hosts.ssh = ssh::connect(&hosts.path(""), &switch, &machines);
     Reader::new(&hosts).follow("jobs/rolling-deploy");
+}
+
+/// Sends 20 requests a second from the first answer on, and notes each answer or error.
+const VISITORS: &str = "import threading, time, urllib.request
+log, has_answered = open('/root/answers', 'ab', 0), False
+def visit():
+    global has_answered
+    request = urllib.request.Request('http://10.0.0.5/', headers={'Host': 'shop.example.org'})
+    try: answer = urllib.request.urlopen(request, timeout=30).read()
+    except Exception as error: answer = f'{time.ctime()} {error}\\n'.encode()
+    has_answered |= answer.startswith(b'version')
+    if has_answered: log.write(answer)
+while True:
+    threading.Thread(target=visit).start(); time.sleep(0.05)";
+
+/// Notes the text of each message.
+const RECEIVER: &str = "from http.server import *
+class Handler(BaseHTTPRequestHandler):
+    def do_POST(self):
+        print(self.rfile.read(int(self.headers['Content-Length'])).decode(), file=open('/root/received', 'a'), flush=True)
+        self.send_response(200); self.end_headers()
+HTTPServer(('', 80), Handler).serve_forever()";
+
+#[test]
+#[ignore = "installs five servers: `cargo xtask prerelease slow`"]
+fn three_servers_lose_no_request_and_report_each_fault_once() {
+    let start = |setup: Setup| {
+        let packages = "docker-registry postgresql-client python3";
+        setup.on(System::Debian13).with_packages(packages).with_reboots().boot()
+    };
+    let mut hosts = Hosts::with(&["proxy1", "app1", "app2", "db1", "staging1"], start);
+    let switch = Setup::new(System::Debian13).with_packages("python3").boot();
+    let machines: Vec<_> = hosts.machines.iter().map(|(name, machine)| (*name, machine)).collect();
+    hosts.ssh = ssh::connect(&hosts.path(""), &switch, &machines);
+    for (name, machine) in &machines {
+        repositories::offer_servers(machine);
+        machine.shell(&format!(
+            "echo 127.0.0.1 localhost {name} > /etc/hosts; echo nameserver 127.0.0.53 > /etc/resolv.conf"
+        ));
+    }
+    let [_, (_, app1), (_, app2), (_, db1), (_, staging1)] = machines[..] else { unreachable!() };
+    for machine in [app1, app2, staging1] {
+        machine.shell(include_str!("roles/shop_image.sh"));
+    }
+    switch.write("/root/visitors.py", VISITORS);
+    switch.write("/root/receiver.py", RECEIVER);
+    switch.shell("touch /root/received; for name in visitors receiver; do systemd-run -u $name python3 /root/$name.py; done");
+
+    let mut reader = Reader::new(&hosts);
+    reader.stand_ins.extend([
+        ("{ upstreams", "{ https = false, upstreams"),
+        ("https://ntfy.sh", "http://10.0.0.1"),
+    ]);
+    reader.prelude += &format!(
+        "curl() {{ nsenter --net={} curl -sS --noproxy '*' --connect-to ::10.0.0.5: \"${{1/https/http}}\"; }}\n",
+        switch.network()
+    );
+    reader.follow("jobs/three-servers");
+    let mut run = |command: &str| reader.type_command("three-servers", &format!("{command}\n"));
+
+    // The migration of each version has run once on each server, and never on both at once.
+    let steps = "runuser -u postgres -- psql shop -Atc 'select version || step from steps order by at' | xargs";
+    assert_eq!(db1.shell(steps), "1begin 1end 1begin 1end 2begin 2end 2begin 2end\n");
+    run("runtime undo --on app2 --yes && runtime apply --on production --yes --again");
+
+    let _ = app1.run(&["systemctl", "reboot"]);
+    run("sleep 10; until ssh -q app1 curl -sf 127.0.0.1:8080; do sleep 2; done");
+    for round in 0..5 {
+        run(&format!("runtime apply --on production --yes --var version={}", 1 + round % 2));
+    }
+    let failed = "systemctl stop visitors; grep -v '^version [12]$' /root/answers || test $(wc -l < /root/answers) -gt 1000";
+    assert_eq!(switch.shell(failed), "");
+    assert_eq!(switch.read("/root/received"), "");
+
+    for (machine, fault, repair) in [
+        (app2, "docker stop shop", "docker start shop"),
+        (db1, "systemctl stop postgresql", "systemctl start postgresql"),
+        (db1, "mount -t tmpfs -o size=1m none /mnt; head -c 1m /dev/zero > /mnt/a", "rm /mnt/a"),
+    ] {
+        for (command, text) in [(fault, "has a problem"), (repair, "works again")] {
+            switch.shell(": > /root/received");
+            machine.shell(&format!(
+                "{command}; sleep 10; for round in 1 2 3 4 5; do systemctl start alerts-watch; done"
+            ));
+            let received = switch.read("/root/received");
+            assert!(
+                received.lines().count() == 1 && received.contains(text),
+                "{command}: {received}"
+            );
+        }
+    }
 }
 
 #[test]
