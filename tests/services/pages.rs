@@ -262,14 +262,21 @@ fn three_servers_lose_no_request_and_report_each_fault_once() {
     reader.follow("jobs/three-servers");
     let mut run = |command: &str| reader.type_command("three-servers", &format!("{command}\n"));
 
-    // The migration of each version has run once on each server, and never on both at once.
+    // Each deploy has run its migration once on each server, and never on both at once.
     let steps = "runuser -u postgres -- psql shop -Atc 'select version || step from steps order by at' | xargs";
-    assert_eq!(db1.shell(steps), "1begin 1end 1begin 1end 2begin 2end 2begin 2end\n");
-    run("runtime undo --on app2 --yes && runtime apply --on production --yes --again");
+    assert_eq!(db1.shell(steps), ["1begin 1end"; 2].join(" ") + &" 2begin 2end".repeat(4) + "\n");
+
+    // An undo would give the applications the old password, and leave the new one in the database.
+    run(
+        "sed -i s/battery-staple/new/ group_vars/production/secrets.yaml; runtime apply --on production --yes",
+    );
+    run(
+        "runtime undo --on 'production,!proxy1' --yes 2>&1 | grep 'db1 cannot be undone completely'",
+    );
 
     let _ = app1.run(&["systemctl", "reboot"]);
     run("sleep 10; until ssh -q app1 curl -sf 127.0.0.1:8080; do sleep 2; done");
-    for round in 0..5 {
+    for round in 0..7 {
         run(&format!("runtime apply --on production --yes --var version={}", 1 + round % 2));
     }
     let failed = "systemctl stop visitors; grep -v '^version [12]$' /root/answers || test $(wc -l < /root/answers) -gt 1000";

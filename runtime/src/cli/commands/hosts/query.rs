@@ -141,6 +141,9 @@ pub(in crate::cli::commands) fn run(
                 if !others.is_empty() {
                     output.remark(&format!("{others}: no recorded changes of run {run}\n"));
                 }
+                if !args.noop {
+                    refuse_partial_undo(&changed)?;
+                }
                 hosts = changed.into_iter().map(|(host, _)| host).collect();
                 if args.run.is_none() {
                     arguments.retain(|argument| !argument.starts_with("--owner="));
@@ -299,6 +302,28 @@ fn common_run(hosts: &[Host], plans: &[Answer]) -> Result<Option<String>, Comman
             &groups[0][0].1[..8]
         ),
     ))
+}
+
+/// Fails if the undo would roll an application back, and leave a part of its database as it is, such as the password.
+fn refuse_partial_undo(plans: &[(Host, Answer)]) -> Result<(), CommandError> {
+    for (host, plan) in plans {
+        let mut records = RunRecords::default();
+        plan.stdout.lines().for_each(|line| records.add(line.as_bytes()));
+        let keeps_something = matches!(records.result, Some(Ok(plan)) if plan.summary().stuck > 0);
+
+        if keeps_something
+            && let Some((later, _)) = plans.iter().find(|(other, _)| other.waits_for(host))
+        {
+            return Err(usage(
+                format!(
+                    "{} cannot be undone completely, so it may no longer fit {}, which comes after it",
+                    host.name, later.name
+                ),
+                "apply the earlier manifest instead, or undo each group with its own `--on`; `--dry-run` shows what stays",
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the texts for standard output and standard error.
