@@ -648,10 +648,13 @@ impl<'a> EstateRun<'a> {
         };
         estate.progress.show(("apply", total), self.output, work);
 
+        let has_not_started: Vec<_> = planned.iter().map(|host| host.run.is_some()).collect();
         let reason = |after: &BTreeSet<usize>| match rollout.obstacle(after) {
             _ if estate.is_interrupted() => INTERRUPTED.to_owned(),
-            Some(index) => format!("it comes after {}", self.hosts[index].name),
-            None => "another host failed".to_owned(),
+            Some(index) if !has_not_started[index] => {
+                format!("it comes after {}", self.hosts[index].name)
+            }
+            _ => "another host failed".to_owned(),
         };
         let waiting = planned
             .iter_mut()
