@@ -391,7 +391,7 @@ impl EngineApi<'_> {
             .deploy()
             .or(present)
             .filter(|deploy| state.request.of_stand_in(deploy.port).is_some());
-        let Some(deploy) = deploy else { return change() };
+        let Some(deploy) = deploy else { return change().and_then(|()| self.require_health(name)) };
         self.refuse_redirected_mounts(state)?;
         let require_ready = |name: &str| {
             let problem =
@@ -403,6 +403,18 @@ impl EngineApi<'_> {
         self.behind_stand_in(name, &self.request_of(state)?, Some(&deploy), &require_ready, || {
             change().and_then(|()| require_ready(name))
         })
+    }
+
+    /// Waits for the health check of a container that an undo has started, so that the next server does not stop too early.
+    fn require_health(&self, name: &str) -> Result<(), HostCallError> {
+        let found = self.container(name)?.unwrap_or_default();
+        if !text(&found["Config"]["Healthcheck"]["Test"][0]).starts_with("CMD") {
+            return Ok(());
+        }
+        match self.await_health(name, UNDO_START_TIMEOUT, Duration::ZERO, None)? {
+            Some(problem) => Err(self.failure(&format!("the earlier container {problem}"))),
+            None => Ok(()),
+        }
     }
 
     /// Returns the request that creates the container of `state` again, with the same image.
