@@ -241,8 +241,12 @@ impl wit::Host for HostContext {
         let reported = api.container(&settings.name)?;
         self.note_inspection(settings, reported.is_some());
 
-        let failed_attempt =
-            api.container(&failed(&settings.name))?.map(|_| failed(&settings.name));
+        let image =
+            settings.image.as_deref().map(|image| api.image_id(image)).transpose()?.flatten();
+        let failed_attempt = api
+            .container(&failed(&settings.name))?
+            .filter(|kept| kept["Image"].as_str() == image.as_deref())
+            .map(|_| failed(&settings.name));
         if let Some(name) = &failed_attempt
             && self.phase() == host_access::Phase::Check
             && self.node().revealed().is_some()
@@ -253,9 +257,7 @@ impl wit::Host for HostContext {
         let Some(reported) = reported else { return Ok(None) };
         let mut inspection = api.inspection(&reported, settings.namespace_owner())?;
         api.inspect_deploy(settings, &mut inspection)?;
-        if let Some(image) = &settings.image {
-            inspection.declared_image = api.image_id(image)?;
-        }
+        inspection.declared_image = image;
         for (name, variable) in settings.environment.iter().zip(declaration.variables(self)?.iter())
         {
             if items(&reported["Config"]["Env"]).any(|found| found == variable) {

@@ -7,7 +7,7 @@
 # ```
 #
 # - The server posts one line of text to the URL, as [ntfy](https://ntfy.sh) expects it. A URL of Healthchecks that ends in `/fail` works too.
-# - **Each minute, the server runs the checks of `runtime status`.** If a check fails twice in a row, you get one message. You get another when it passes again.
+# - **Each minute, the server runs the checks of `runtime status`.** If a check fails twice in a row, you get one message. You get another when it has passed twice.
 #   So a deploy or a short restart sends nothing. The checks cover the `health` blocks of all manifests, the sites of `nginx` and `caddy`, and each `container` that has stopped.
 #   With the role `docker`, a container that keeps crashing counts too. So does a disk that is 90 % full and has less than 10 GiB left, or has used 95 % of its inodes.
 # - A failed backup, renewal of a certificate or unattended upgrade sends a message at once.

@@ -479,7 +479,7 @@ impl Simple for Container {
         if let Some(name) = &found.failed_attempt {
             let engine = self.settings().engine.name();
             log::info(&format!(
-                "the last attempt has failed; `runtime plan --reveal` shows its log, and so does `{engine} logs {name}`"
+                "an earlier attempt has failed; until one succeeds, `runtime plan --reveal` and `{engine} logs {name}` show its log"
             ));
         }
         if found.has_stand_in {
