@@ -78,7 +78,9 @@ impl Convergence<'_> {
         let of_run = self.secrets.as_ref().expect("`check` has read the secrets");
         let sources = SecretSources { of_run, directory: &self.request.secrets_dir, key };
         let target = (&mut self.admitted, &mut self.notes);
-        let kept = removals::add(target, view, recorded, context, unresolved, sources)?;
+        let mut kept = removals::add(target, view, recorded, context, unresolved, sources)?;
+        kept.has_replacement = self.request.provenance.checkout.is_some()
+            && removals::projects::has_replacement(&self.admitted, recorded);
 
         self.stuck = undeclared::unresolved_reports(&self.admitted, unresolved);
         Ok(kept)
@@ -92,7 +94,11 @@ impl Convergence<'_> {
         id: Option<&RunId>,
     ) -> Result<(), NodeError> {
         if !self.request.walk.selection.is_everything() {
-            return Ok(());
+            // It does replace objects.
+            let refusal = kept.has_replacement.then(|| {
+                removals::projects::refusal_of_checkout(self.request, view, self.owner(), id)
+            });
+            return refusal.transpose()?.flatten().map_or(Ok(()), |error| self.refuse(error));
         }
 
         self.limit_removals(view, kept, id)?;
@@ -121,7 +127,7 @@ impl Convergence<'_> {
         }
 
         // That refusal comes first, because the hints of the others would lead to the loss of another project's objects.
-        if of_others.is_none() && !kept.deleted.is_empty() {
+        if of_others.is_none() && (kept.has_replacement || !kept.deleted.is_empty()) {
             of_others = removals::projects::refusal_of_checkout(request, view, self.owner(), id)?;
         }
 

@@ -90,6 +90,8 @@ pub(crate) struct KeptObjects {
     pub(crate) outdated: ClaimsOf,
     /// Objects that the run deletes, each with its project.
     pub(crate) deleted: Vec<(ResourceId, Option<ProjectId>)>,
+    /// True if the run deletes an object in order to replace it.
+    pub(crate) has_replacement: bool,
     /// Reasons to refuse the run, unless the operator allows its removals.
     pub(crate) too_many: Option<NodeError>,
     pub(crate) last_way_in: Option<NodeError>,

@@ -237,10 +237,7 @@ pub(crate) fn renames_left_to_rules(
 
         let last = recorded.inputs.json();
         let comparison = StateComparison(module);
-        let desired = resource
-            .state
-            .desired()
-            .map_or_else(|| with_literals(last.clone(), &resource.state), CanonicalJson::json);
+        let desired = known_state(&last, &resource.state);
         // The turn of such a resource does not see its record, so no rule would delete the old object.
         if module.description().has_other_place(&last, &desired) {
             continue;
@@ -297,6 +294,11 @@ fn may_be_absent(state: &CatalogState, desired: &Json) -> bool {
                 .get("ensure")
                 .is_some_and(|value| !matches!(value.kind, ExpressionKind::Literal(_)))
         })
+}
+
+/// Returns the desired state, as far as the catalog knows it. The rest is that of the `last` run.
+pub(super) fn known_state(last: &Json, state: &CatalogState) -> Json {
+    state.desired().map_or_else(|| with_literals(last.clone(), state), CanonicalJson::json)
 }
 
 /// Returns `last` with the values that the catalog has for a deferred state. They include all that

@@ -1,10 +1,15 @@
 //! Keeps a run from deleting the objects of another project, and those that a colleague has added since its checkout.
 
+use std::collections::BTreeMap;
+
+use runtime_engine::declaration::comparison::StateComparison;
 use runtime_model::error::ErrorKind;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::project::{ProjectId, RunProject};
+use runtime_state::journal::ResourceRecord;
 use runtime_state::{MAX_STORED_RUNS, RunEnding, RunKind, StateView};
 
+use super::old_objects::known_state;
 use crate::admission::AdmittedBundle;
 use crate::error::{NodeError, quoted_list};
 use crate::request::NodeRequest;
@@ -47,6 +52,29 @@ pub(crate) fn refusal(
         &digits[..6]
     );
     Some(ErrorKind::Refused.error(message).hint(hint).into())
+}
+
+/// Returns true if an edit of the manifest makes the rules of a type delete an object, and create another.
+pub(crate) fn has_replacement(
+    admitted: &AdmittedBundle,
+    recorded: &BTreeMap<ResourceId, ResourceRecord>,
+) -> bool {
+    admitted.catalog.resources.iter().any(|resource| {
+        let module = &admitted.modules[&resource.id.type_name].module;
+        if !module.description().selectors.can_replace() {
+            return false;
+        }
+        let Some(last) = recorded.get(&resource.id) else { return false };
+
+        let last = last.inputs.json();
+        let desired = known_state(&last, &resource.state);
+        let comparison = StateComparison(module);
+        let changes = [
+            comparison.relocating(&last, &desired),
+            comparison.replacing(Some(&last), &desired, |_| None),
+        ];
+        changes.into_iter().flatten().any(|changes| !changes.is_empty())
+    })
 }
 
 /// Returns the error for a run that deletes something, if its checkout lacks a commit that is in effect on the node.

@@ -8,6 +8,7 @@ use runtime_model::report::{Action, RunMode};
 use runtime_model::secret::has_slot;
 use runtime_state::journal::{JournalError, Removal};
 use runtime_state::{ApiObjectEntry, ApiObjectId, ApiObjectStatus};
+use serde_json::Value as Json;
 
 use super::ResourceTurn;
 use crate::api_objects::object_of;
@@ -128,13 +129,24 @@ impl ResourceTurn<'_> {
 
     /// Returns the settings of the resource, and the fingerprints of those of its secrets that `counts` selects.
     fn login(&self, counts: impl Fn(&SecretSlot) -> bool) -> BTreeSet<String> {
-        let desired = self.resolved.desired.json();
-        let settings = desired[CONFIGURATION_BLOCK].as_object().into_iter().flatten();
-        let settings = settings
-            .filter(|(_, value)| !has_slot(value))
-            .map(|(name, value)| format!("{name}={value}"));
+        let settings = self.plain_settings(&self.resolved.desired.json());
         let slots = self.resolved.secrets.iter().filter(|slot| counts(slot));
-        settings.chain(slots.filter_map(|slot| self.run.fingerprints.of_value(slot))).collect()
+        settings
+            .into_iter()
+            .chain(slots.filter_map(|slot| self.run.fingerprints.of_value(slot)))
+            .collect()
+    }
+
+    /// Returns `NAME=VALUE` for each setting of `state` that is no secret. One that is omitted has the value null.
+    pub(super) fn plain_settings(&self, state: &Json) -> BTreeSet<String> {
+        let described =
+            self.resolved.module().description().attributes_of(Some(CONFIGURATION_BLOCK));
+        described
+            .iter()
+            .map(|setting| (&setting.name, &state[CONFIGURATION_BLOCK][&setting.name]))
+            .filter(|(_, value)| !has_slot(value))
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect()
     }
 
     fn listed(&self, object: &ApiObjectId) -> Option<ApiObjectEntry> {

@@ -14,7 +14,6 @@ use runtime_model::description::{ABSENT, Attribute, CONFIGURATION_BLOCK, Selecto
 use runtime_model::desired_state::DesiredState;
 use runtime_model::ids::SecretSlot;
 use runtime_model::report::{Action, ReportedPhase, RunMode};
-use runtime_model::secret::has_slot;
 use runtime_state::journal::{JournalError, ResourceRecord};
 use serde_json::Value as Json;
 
@@ -217,11 +216,8 @@ impl ResourceTurn<'_> {
         let mut logins =
             slots.iter().filter(|slot| !has_shared_login || is_configuration_slot(slot));
 
-        let desired = self.resolved.desired.json();
-        let mut settings = desired[CONFIGURATION_BLOCK].as_object().into_iter().flatten();
-        logins.any(is_new_secret)
-            || settings
-                .any(|(name, value)| !has_slot(value) && last[CONFIGURATION_BLOCK][name] != *value)
+        let settings = self.plain_settings(&self.resolved.desired.json());
+        logins.any(is_new_secret) || !settings.is_subset(&self.plain_settings(&last))
     }
 
     /// Returns true if a foreign module has seen an object under the recorded name, and its check has then found none.

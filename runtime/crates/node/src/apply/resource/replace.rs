@@ -312,6 +312,16 @@ impl ResourceTurn<'_> {
             let why = "no run of this node created it";
             return Err(self.replacement_refusal(&self.report.changes, why, hint));
         }
+        // Only that version knows which object its name means, and whether the object holds data.
+        if is_relocation
+            && self.resolved.admitted().is_for_api()
+            && recorded.is_some_and(|last| last.component != self.resolved.module().digest())
+        {
+            let why = "another version of its module has made it";
+            let hint = "apply the new version once without this change";
+            return Err(self.replacement_refusal(&self.report.changes, why, hint));
+        }
+
         // Another project may have the same name, and the same address for another object.
         if is_relocation
             && recorded.is_some_and(|last| !self.run.project.may_delete(last.removal.project))
