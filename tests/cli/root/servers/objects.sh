@@ -300,9 +300,10 @@ scenario() {
     begin; site 'a a one 3001'; touch slow; exits 1 apply; rm slow
     sed -i 's/^text.*/ensure = "absent"/; s/token-3001/token-stranger/' site.hcl; exits 1 apply; says 'credentials have changed'
 
-    : Nor does a second attempt with them.
-    sed -i 's/^ensure.*/text = "one"/' site.hcl; echo exit 4 > hook; exits 1 apply
-    sed -i 's/^text.*/ensure = "absent"/' site.hcl; exits 1 apply; says 'credentials have changed'
+    : Nor do they create a second object.
+    sed -i 's/^ensure.*/text = "one"/' site.hcl; exits 1 apply; says 'credentials have changed'
+    begin; site 'a a one 3001'; exits 0 apply
+    sed -i s/token-3001/token-stranger/ site.hcl; exits 1 apply; says 'credentials have changed'
 
     : A replacement deletes no object of another project.
     begin; mkdir -p shop blog; cp object.wasm shop; cp object.wasm blog

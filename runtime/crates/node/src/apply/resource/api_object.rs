@@ -47,13 +47,7 @@ impl ResourceTurn<'_> {
             status = ApiObjectStatus::Uncertain;
         }
 
-        // The credentials of an earlier attempt may have created an object that these do not see, and the other way round.
-        let mut login = self.login(|_| true);
-        if let (Action::Create, Some(earlier)) = (self.report.action, &listed) {
-            login.retain(|item| earlier.login.contains(item));
-        }
-        let resource = self.resolved.id().clone();
-        self.put(&object, ApiObjectEntry { status, deletes, resource, login })?;
+        self.list(&object, status, deletes)?;
         Ok(listed.is_none())
     }
 
@@ -113,18 +107,15 @@ impl ResourceTurn<'_> {
         }
     }
 
-    /// Returns true if the resource is absent, and has other credentials than the run that may have created its object.
-    pub(super) fn is_absent_with_new_login(&self) -> bool {
+    /// Returns true if the resource has other credentials than the run that may have created its object.
+    pub(super) fn is_listed_with_other_login(&self) -> bool {
         let Some(entry) = object_of(self.resolved).and_then(|object| self.listed(&object)) else {
             return false;
         };
         // A type with a constant `origin` may have its token among the attributes of the object.
         let has_shared_login = self.resolved.secrets.iter().any(is_configuration_slot);
         let login = self.login(|slot| !has_shared_login || is_configuration_slot(slot));
-        self.is_absent()
-            && !self.resolved.is_removal()
-            && entry.deletes
-            && !login.is_subset(&entry.login)
+        !self.resolved.is_removal() && entry.deletes && !login.is_subset(&entry.login)
     }
 
     /// Returns the settings of the resource, and the fingerprints of those of its secrets that `counts` selects.
@@ -160,10 +151,7 @@ impl ResourceTurn<'_> {
         deletes: bool,
     ) -> Result<(), JournalError> {
         let resource = self.resolved.id().clone();
-        self.put(object, ApiObjectEntry { status, deletes, resource, login: self.login(|_| true) })
-    }
-
-    fn put(&self, object: &ApiObjectId, entry: ApiObjectEntry) -> Result<(), JournalError> {
+        let entry = ApiObjectEntry { status, deletes, resource, login: self.login(|_| true) };
         if self.run.mode == RunMode::Apply && self.run.api_objects.set(object, &entry) {
             self.run.journal().list(&self.run.owner, object.clone(), entry)?;
         }

@@ -189,9 +189,13 @@ impl ResourceTurn<'_> {
             }
             _ => false,
         };
-        let misses_listed =
-            || matches!(result, Ok(CheckResult::InSync(_))) && self.is_absent_with_new_login();
-        (is_missed && self.replaced.is_none() && self.has_new_login()) || misses_listed()
+        let finds_nothing = match result {
+            Ok(CheckResult::InSync(_)) => self.is_absent(),
+            Ok(CheckResult::NeedsApply(needed)) => needed.action == Action::Create,
+            _ => false,
+        };
+        (is_missed && self.replaced.is_none() && self.has_new_login())
+            || (finds_nothing && self.is_listed_with_other_login())
     }
 
     fn has_new_login(&self) -> bool {

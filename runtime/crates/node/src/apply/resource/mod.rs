@@ -488,12 +488,8 @@ impl<'a> ResourceTurn<'a> {
 
         if self.misses_object_with_new_login(&object, &result) {
             let message = "the credentials have changed since the last run, and do not find the object of that run";
-            // A server that was set up again has new credentials and no objects.
-            if self.own_record().is_none() {
-                let hint = "use the earlier credentials; if the object is gone, give it up with `runtime disown`";
-                return Ok(self.refusal(message.to_owned(), hint).into());
-            }
-            self.warn(format!("{message}; if they belong to another account, delete it there"));
+            let hint = "use the earlier credentials; if the object is gone, give it up with `runtime disown`";
+            return Ok(self.refusal(message.to_owned(), hint).into());
         }
 
         if matches!(object, RecordedObject::Gone) && result.is_ok() {
