@@ -143,14 +143,22 @@ pub(crate) fn is_state_of(state: &DeclaredState, object: &ApiObjectId) -> bool {
 }
 
 /// Returns the entries of the deleted objects that `undo` is about to create again. It may be killed before it can say so.
-pub(crate) fn before_undo(undo: &Undo, mut entries: ApiObjects) -> ApiObjects {
+/// `later` has the entries that were written after the undone run.
+pub(crate) fn before_undo(undo: &Undo, mut entries: ApiObjects, later: &ApiObjects) -> ApiObjects {
     let steps = undo.steps.iter().filter(|step| step.is_inverse && step.is_change());
     let states: Vec<_> = steps.flat_map(|step| undo.declared_states(&step.resource)).collect();
 
     entries.retain(|object, entry| {
         !entry.may_exist() && has_change(&states, ChangeKind::Deletion, object)
     });
-    entries.values_mut().for_each(|entry| entry.status = ApiObjectStatus::Uncertain);
+    for (object, entry) in &mut entries {
+        entry.status = ApiObjectStatus::Uncertain;
+        // The undo sends the credentials of its run, about which such an entry says nothing.
+        if later.contains_key(object) {
+            entry.login.clear();
+            entry.deletes = true;
+        }
+    }
     entries
 }
 

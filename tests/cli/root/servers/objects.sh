@@ -305,6 +305,12 @@ scenario() {
     begin; site 'a a one 3001'; exits 0 apply
     sed -i s/token-3001/token-stranger/ site.hcl; exits 1 apply; says 'credentials have changed'
 
+    : An object that an undo creates again keeps the credentials of its run.
+    absent() { site 'a a one 3001'; sed -i "s/^text.*/ensure = \"absent\"/; ${1-}" site.hcl; }
+    begin; site 'a a one 3001'; exits 0 apply; absent; exits 0 apply
+    absent 's/token-3001/token-stranger/; /^removed/d'; exits 0 apply; exits 0 undo
+    absent s/token-3001/token-stranger/; exits 1 apply; says 'credentials have changed'
+
     : A replacement deletes no object of another project.
     begin; mkdir -p shop blog; cp object.wasm shop; cp object.wasm blog
     for project in shop blog; do site "a $project one 3001"; sed 1,4d site.hcl > $project/site.hcl; done

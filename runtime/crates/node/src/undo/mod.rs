@@ -286,13 +286,13 @@ impl Work for Undoing<'_> {
         let mut begin = || {
             // The log is on disk before the first change, so the next run completes a killed undo.
             recorder.open_now().map_err(failed("write", &log_directory))?;
-            apply_steps(&mut undo, store, id, owner)?;
+            apply_steps(&mut undo, store, id, &selection.target.header)?;
             if selection.cause == UndoCause::LockOut {
                 let mut rest =
                     selection.plan(store.view(), &session.context, UndoPass::AfterLogin)?;
                 drift::keep_other_objects(&mut rest, &session.context, &session.request.state_dir);
                 let login = std::mem::replace(&mut undo, rest);
-                apply_steps(&mut undo, store, id, owner)?;
+                apply_steps(&mut undo, store, id, &selection.target.header)?;
                 has_lacked_space.set(login.has_lacked_space || undo.has_lacked_space);
                 undo.prepend(login);
             }
@@ -444,10 +444,14 @@ fn apply_steps(
     undo: &mut Undo,
     store: &mut Store,
     run: &RunId,
-    owner: &OwnerName,
+    LogHeader { run: undone, owner, .. }: &LogHeader,
 ) -> Result<(), StoreError> {
-    let listed = store.view().api_objects(owner, None)?;
-    store.put_api_objects(run, owner, &api_objects::before_undo(undo, listed.clone()))?;
+    let mut listed = store.view().api_objects(owner, None)?;
+    let later = store.view().api_objects(owner, Some(undone))?;
+    let returning = api_objects::before_undo(undo, listed.clone(), &later);
+    store.put_api_objects(run, owner, &returning)?;
+    listed.extend(returning);
+
     undo.apply();
     store.put_api_objects(run, owner, &api_objects::after_undo(undo, listed))
 }

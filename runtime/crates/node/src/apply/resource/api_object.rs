@@ -75,8 +75,13 @@ impl ResourceTurn<'_> {
     /// Notes that the object does not exist. Its entry stays, since an undo can create it again.
     pub(super) fn list_as_deleted(&self) -> Result<(), JournalError> {
         let Some(object) = object_of(self.resolved) else { return Ok(()) };
-        let deletes = self.is_undeclared()
-            || self.run.api_objects.get(&object).is_some_and(|entry| entry.deletes);
+        let entry = self.run.api_objects.get(&object);
+        if self.report.action == Action::Unchanged
+            && entry.as_ref().is_some_and(|entry| !entry.may_exist())
+        {
+            return Ok(());
+        }
+        let deletes = self.is_undeclared() || entry.is_some_and(|entry| entry.deletes);
         self.list(&object, ApiObjectStatus::Deleted, deletes)
     }
 
