@@ -61,7 +61,7 @@ CARGO_TARGET_DIR=$BUILDS runtime module build object -o with_password.wasm
 cat > server.py << 'END'
 import http.server, itertools, json, pathlib, subprocess, sys
 
-port, ids = sys.argv[1], itertools.count(1)
+port, ids = sys.argv[1], itertools.count(10_000)
 
 def is_hidden():
     """The file `hidden` has the number of requests that still find the object `a`."""
