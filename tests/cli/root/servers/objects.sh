@@ -311,6 +311,11 @@ scenario() {
     absent 's/token-3001/token-stranger/; /^removed/d'; exits 0 apply; exits 0 undo
     absent s/token-3001/token-stranger/; exits 1 apply; says 'credentials have changed'
 
+    : An undo creates no object again whose name a later run has found with other credentials.
+    begin; site 'a a one 3001' 'k k one 3001'; exits 0 apply; site 'k k one 3001'; exits 0 apply
+    echo 90 one - > 3001/a; site 'a a one 3001' 'k k one 3001'; exits 0 apply
+    touch hidden; exits 3 undo; says 'a later run has declared'; rm hidden
+
     : A replacement deletes no object of another project.
     begin; mkdir -p shop blog; cp object.wasm shop; cp object.wasm blog
     for project in shop blog; do site "a $project one 3001"; sed 1,4d site.hcl > $project/site.hcl; done

@@ -24,6 +24,7 @@ use runtime_model::author::RunAuthor;
 use runtime_model::canonical;
 use runtime_model::catalog::{Catalog, ClaimedObject};
 use runtime_model::confirm::ConfirmMode;
+use runtime_model::description::ABSENT;
 use runtime_model::digest::{BundleDigest, CatalogDigest};
 use runtime_model::error::ErrorKind;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
@@ -950,6 +951,7 @@ impl<'l> Selection<'l> {
             .collect();
 
         let changed_later = self.api_objects_changed_later(view)?;
+        let declared_later = self.api_objects_declared_later(view, &undo, &recorded_later)?;
 
         undo.keep_objects_of_others(|state, domain, key| {
             if let Some(owner) = others.get(&(domain, key.to_owned())) {
@@ -960,6 +962,12 @@ impl<'l> Selection<'l> {
                 && let Some((_, reason)) = changed_later.iter().find(is_of_state)
             {
                 return Some(reason.clone());
+            }
+            // With the credentials of this run, the undo may not see the object that has this name now.
+            if state.change == ChangeKind::Deletion
+                && declared_later.iter().any(|object| api_objects::is_state_of(state, object))
+            {
+                return Some("a later run has declared an object with this name".to_owned());
             }
             if state.change != ChangeKind::Creation {
                 return None;
@@ -1018,6 +1026,37 @@ impl<'l> Selection<'l> {
                 }
             }
         }
+        Ok(objects)
+    }
+
+    /// Returns the API objects that a later run has created or found, unless the run itself has created them.
+    fn api_objects_declared_later(
+        &self,
+        view: &StateView,
+        undo: &Undo,
+        recorded_later: &BTreeSet<ResourceId>,
+    ) -> Result<Vec<ApiObjectId>, StoreError> {
+        let LogHeader { run, owner, .. } = &self.target.header;
+        let mut records = view.recorded_of(owner)?;
+        records.retain(|id, record| {
+            recorded_later.contains(id) && record.inputs.json()["ensure"] != ABSENT
+        });
+        let mut objects: Vec<_> =
+            records.into_values().filter_map(|record| Some(*record.removal.api_object?)).collect();
+
+        // An earlier attempt at this undo has listed these objects itself.
+        if !self.is_retry && self.interrupted.is_none() {
+            let listed = view.api_objects(owner, Some(run))?.into_iter();
+            objects.extend(listed.filter(|(_, entry)| entry.may_exist()).map(|(object, _)| object));
+        }
+
+        let is_created = |object: &ApiObjectId| {
+            let mut states = undo.all_declared_states();
+            states.any(|state| {
+                state.change == ChangeKind::Creation && api_objects::is_state_of(state, object)
+            })
+        };
+        objects.retain(|object| !is_created(object));
         Ok(objects)
     }
 
