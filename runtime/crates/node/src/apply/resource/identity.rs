@@ -198,6 +198,11 @@ impl ResourceTurn<'_> {
             || (finds_nothing && self.is_listed_with_other_login())
     }
 
+    /// Returns true if nothing shows that the object is the recorded one. Another account may have its own under that name.
+    pub(super) fn may_see_other_account(&self) -> bool {
+        self.selectors().stable_id.is_none() && self.has_new_login()
+    }
+
     fn has_new_login(&self) -> bool {
         let Some(recorded) = self.recorded() else { return false };
         let last = self.recorded_desired_state(recorded).json();

@@ -82,7 +82,9 @@ impl ResourceTurn<'_> {
     /// Returns what a later run needs to delete the object.
     fn removal(&self, ending: &Ending) -> Removal {
         let was_created = |recorded: &ResourceRecord| {
-            recorded.removal.is_created && self.names_object_of(recorded)
+            recorded.removal.is_created
+                && self.names_object_of(recorded)
+                && !self.may_see_other_account()
         };
         let provenance = Provenance {
             adopts: self.resolved.resource().adopts && !self.is_absent(),

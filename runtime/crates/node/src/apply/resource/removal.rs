@@ -122,6 +122,11 @@ impl ResourceTurn<'_> {
             obstacle: self.lacks_secret().then(|| LOST_SECRET.to_owned()),
             ..Departure::default()
         };
+        if self.may_see_other_account() {
+            let why =
+                "the credentials have changed, and its type has no id that identifies the object";
+            departure.obstacle.get_or_insert_with(|| why.to_owned());
+        }
         // The comparison runs the module, so it comes only if nothing else decides.
         if decide(&departure) == Fate::Delete && !departure.gives_access && !self.row.is_untouched {
             departure.change = self.change_since_last_run().await;

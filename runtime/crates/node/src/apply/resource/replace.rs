@@ -305,7 +305,8 @@ impl ResourceTurn<'_> {
         self.report.changes = changes;
 
         let recorded = if is_relocation { self.recorded() } else { self.own_record() };
-        let is_created = recorded.is_some_and(|recorded| recorded.removal.is_created);
+        let is_created = recorded.is_some_and(|recorded| recorded.removal.is_created)
+            && !self.may_see_other_account();
         // `adopt` is about the object that the resource names now.
         if is_relocation && !is_created && !self.resolved.admitted().grant.builtin {
             let hint = "apply its old name once with `meta { adopt = true }`, or keep it with `runtime disown`";
