@@ -63,12 +63,12 @@ fn container_follows_its_declaration(node: &ServiceTestMachine, engine: &str) {
     undo(node);
     assert_eq!(show(), "one s3cret-one 'x' kept");
 
-    // A new container that fails gives way to the old one.
+    // A new container that fails gives way to the old one. It has a secret, so it is kept for its log.
     node.compile(&web("three", r#"command = ["false"]; restart = "no""#));
     assert_contains(&node.site("apply").exits_with(1), "the old container is back");
     assert_eq!(
         (show().as_str(), shell("ENGINE ps -aq | wc -l").as_str()),
-        ("one s3cret-one 'x' kept", "1\n")
+        ("one s3cret-one 'x' kept", "2\n")
     );
 
     node.compile(&web("one", r#"restart = "on-failure""#));
