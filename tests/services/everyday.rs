@@ -34,7 +34,7 @@ fn dead_postgresql_fails_the_apply_and_is_undone() {
         node.run(&["apply", "/root/site/site.wasm.tar", "--undo-on-failure"]).exits_with(1);
     assert_contains(&failed, r#"invalid value for parameter "shared_buffers""#);
     assert!(answers(), "{failed}");
-    assert_contains(&node.site("plan").exits_with(2), "--again");
+    assert!(!node.site("plan").exits_with(2).stdout.contains("--again"));
 
     // The unit `postgresql` only stands for its clusters, and stays active without them.
     node.machine.shell("pg_ctlcluster 15 main stop");

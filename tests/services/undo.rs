@@ -169,7 +169,10 @@ fn failed_release_leaves_the_site_as_before() {
     );
     node.machine
         .shell(r#"python3 -c "import urllib.request as r; r.urlopen('http://127.0.0.1:81')""#);
-    // Another compilation has another salt.
+
+    // Only the operator's undo refuses the same manifest. Another compilation has another salt.
+    let _ = node.manifest("apply", &site(500)).exits_with(1);
+    let _ = node.run(&["undo", "--yes"]).success();
     assert_contains(&node.manifest("apply", &site(500)).exits_with(3), "was rolled back");
     let _ = node.converges(&site(204));
 }
