@@ -1,4 +1,5 @@
 # Not varied: zero_downtime, min_ready_seconds, archive: they need a proxy and a project, which `roles/deploy.sh` has.
+# Not varied: migration: it needs an image with a migration, which `roles/deploy.sh` has.
 # Not varied: engine: `container_rights.rs` takes both engines through each state.
 
 setup      = "docker run -d --name foreign web:1"
