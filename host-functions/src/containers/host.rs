@@ -163,9 +163,9 @@ impl Declaration {
                 "the migration of an interrupted run has exited with code {code}; check your data, because the next apply runs it again"
             ),
         };
-        let kept = if old.is_some() { "; the old container is unchanged" } else { "" };
+        let suffix = if old.is_some() { "; the old container is unchanged" } else { "" };
         let log = self.end_of_log(context, api, &failed(&self.settings.name))?;
-        Err(api.failure(&format!("{problem}{kept}; its log: {log}")))
+        Err(api.failure(&format!("{problem}{suffix}; its log: {log}")))
     }
 }
 

@@ -15,7 +15,7 @@ const OWN: &str = "/proc/self/exe";
 /// Place of the program of the last run, for as long as [`USERS_DIRECTORY`] has an entry.
 const CURRENT_PATH: &str = "/usr/lib/runtime-program";
 
-/// Whoever needs the program between runs declares a file here.
+/// A role that needs the program between runs declares a file in this directory.
 const USERS_DIRECTORY: &str = "/usr/lib/runtime-program.d";
 
 /// Stores or deletes the program at [`CURRENT_PATH`]. Returns a warning if that fails.

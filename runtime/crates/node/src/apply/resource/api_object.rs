@@ -1,4 +1,4 @@
-//! Tells the [list of API objects](crate::api_objects) what a turn does to its object.
+//! Updates the [list of API objects](crate::api_objects) before and after the change of a resource.
 
 use std::collections::BTreeSet;
 
