@@ -1,6 +1,6 @@
 //! The HTML of the page. `maud` escapes every value, and each list has a limit. Links are relative, for a proxy.
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use runtime_distribution::unix_time;
 
 use crate::gate::wave_name;
@@ -22,11 +22,11 @@ fn link(path: &str, fields: &[(&str, &str)]) -> String {
     )
 }
 
-fn node_link(name: &str) -> Markup {
+fn node_link(name: &str) -> Html {
     html! { a href=(link("node", &[("name", name)])) { (name) } }
 }
 
-fn badge(status: NodeStatus) -> Markup {
+fn badge(status: NodeStatus) -> Html {
     html! { span.badge.(status.as_str()) { (status.as_str()) } }
 }
 
@@ -34,7 +34,7 @@ fn node_count(count: usize) -> String {
     format!("{count} node{}", if count == 1 { "" } else { "s" })
 }
 
-fn layout(view: &FleetView, title: &str, query: Option<&str>, content: &Markup) -> Markup {
+fn layout(view: &FleetView, title: &str, query: Option<&str>, content: &Html) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -70,7 +70,7 @@ fn layout(view: &FleetView, title: &str, query: Option<&str>, content: &Markup) 
     }
 }
 
-pub(super) fn overview(view: &FleetView) -> Markup {
+pub(super) fn overview(view: &FleetView) -> Html {
     let problems = view.problems();
     let causes = view.causes();
     let content = html! {
@@ -124,7 +124,7 @@ pub(super) fn overview(view: &FleetView) -> Markup {
 }
 
 /// The form has a page of its own, since the overview reloads itself.
-pub(super) fn hold(view: &FleetView, token: &str) -> Markup {
+pub(super) fn hold(view: &FleetView, token: &str) -> Html {
     let content = html! {
         p { "No node takes a new release until an operator runs " code { "runtime fleet lift" } "." }
         form method="post" action="stop" {
@@ -136,7 +136,7 @@ pub(super) fn hold(view: &FleetView, token: &str) -> Markup {
     layout(view, "Stop all rollouts", Some(""), &content)
 }
 
-fn rollout(view: &FleetView, gate: &Gate) -> Markup {
+fn rollout(view: &FleetView, gate: &Gate) -> Html {
     let release = gate.release.number;
     let progress = WaveProgress::of(gate, view);
     let open_class = if view.is_rolling_out() { "open" } else { "held" };
@@ -161,7 +161,7 @@ fn rollout(view: &FleetView, gate: &Gate) -> Markup {
     }
 }
 
-pub(super) fn nodes(view: &FleetView, query: &str, cause: &str, page: usize) -> Markup {
+pub(super) fn nodes(view: &FleetView, query: &str, cause: &str, page: usize) -> Html {
     let mut found = view.search(query);
     found.retain(|node| cause.is_empty() || node.causes.iter().any(|own| own == cause));
     let pages = found.len().div_ceil(NODES_PER_PAGE).max(1);
@@ -197,7 +197,7 @@ pub(super) fn nodes(view: &FleetView, query: &str, cause: &str, page: usize) -> 
     layout(view, "Nodes", Some(query), &content)
 }
 
-fn labels(node: &NodeView) -> Markup {
+fn labels(node: &NodeView) -> Html {
     html! {
         @for label in &node.enrolment.labels {
             a.label href=(link("nodes", &[("q", &format!("label={label}"))])) { (label) } " "
@@ -205,7 +205,7 @@ fn labels(node: &NodeView) -> Markup {
     }
 }
 
-pub(super) fn node(view: &FleetView, node: &NodeView, timeline: Result<Vec<NodeReport>>) -> Markup {
+pub(super) fn node(view: &FleetView, node: &NodeView, timeline: Result<Vec<NodeReport>>) -> Html {
     let content = html! {
         h1 { (node.name()) " " (badge(node.status)) }
         p {
@@ -223,7 +223,7 @@ pub(super) fn node(view: &FleetView, node: &NodeView, timeline: Result<Vec<NodeR
     layout(view, node.name(), Some(""), &content)
 }
 
-fn timeline_entry(NodeReport { time, state, .. }: &NodeReport) -> Markup {
+fn timeline_entry(NodeReport { time, state, .. }: &NodeReport) -> Html {
     let exact = jiff::Timestamp::from_second(*time)
         .map(|timestamp| timestamp.to_string())
         .unwrap_or_default();
