@@ -166,6 +166,8 @@ fn tutorial_and_jobs_work_as_written() {
     hosts.write("root.pem", node.machine.read("/root/root.pem"));
     hosts.write("backup.key", node.machine.read("/var/vault/client"));
     let mut reader = Reader::new(&hosts);
+    // An example is validated without the facts of a server, from which the role takes its version.
+    reader.stand_ins.push(("databases = { wiki", "version = 17\ndatabases = { wiki"));
     // nginx takes a moment to stop its old workers.
     reader.prelude += &format!("outside='{}'; ssh-keyscan() {{ $outside ssh-keyscan 10.0.0.1; }}
         curl() {{ sleep 1; $outside curl -sS --noproxy '*' --retry 3 --retry-all-errors --connect-to ::10.0.0.2: --cacert ~/root.pem \"$@\"; }}\n", outside(&node));
