@@ -239,7 +239,7 @@ impl HostContext {
         }
         let text = str::from_utf8(&response.body).ok()?;
         let start: String = text.trim().chars().take(QUOTED_ERROR_CHARS).collect();
-        let bare = without_escapes(start.as_bytes());
+        let bare = bare_readings(start.as_bytes()).join(&b' ');
 
         for text in request.texts() {
             let mut forms = self.encoded_secrets(text).ok()?;
@@ -279,10 +279,14 @@ impl HostContext {
             sent.extend(self.encoded_secrets(text)?);
             sent.extend(text.slots().filter_map(|slot| self.assets().secret(slot)));
         }
-        let bare_answer = if sent.is_empty() { Vec::new() } else { without_escapes(answer) };
+        if sent.is_empty() {
+            return Ok(false);
+        }
+
+        let bare_answers = bare_readings(answer);
         Ok(sent.iter().any(|secret| {
             memmem::find(answer, secret).is_some()
-                || has_bare_secret(&bare_answer, secret)
+                || bare_answers.iter().any(|bare| has_bare_secret(bare, secret))
                 || has_json_secret(answer, secret)
         }))
     }
@@ -331,7 +335,26 @@ fn has_json_secret(answer: &[u8], secret: &[u8]) -> bool {
         || memmem::find(&answer.to_ascii_lowercase(), ascii.as_bytes()).is_some()
 }
 
-/// Returns the ASCII letters and digits of `text` in lower case, without those of `%XX`, `\uXXXX`
+/// Returns `answer` [`without_escapes`], and again as if the server had escaped it several times, as in `%252F` or `&amp;lt;`.
+fn bare_readings(answer: &[u8]) -> [Vec<u8>; 2] {
+    let mut escaped_once = Vec::with_capacity(answer.len());
+    let mut rest = answer;
+    while let [first, after @ ..] = rest {
+        escaped_once.push(*first);
+        rest = after;
+        let repetition: &[u8] = match first {
+            b'%' => b"25",
+            b'&' => b"amp;",
+            _ => continue,
+        };
+        while let Some(after) = rest.strip_prefix(repetition) {
+            rest = after;
+        }
+    }
+    [without_escapes(answer), without_escapes(&escaped_once)]
+}
+
+/// Returns the ASCII letters and digits of `text` in lower case, without those of `%XX`, `\xXX`, `\uXXXX`
 /// and `&NAME;`. Servers escape only other characters.
 fn without_escapes(mut text: &[u8]) -> Vec<u8> {
     let is_hex = |digits: &[u8]| digits.iter().all(u8::is_ascii_hexdigit);
@@ -340,6 +363,7 @@ fn without_escapes(mut text: &[u8]) -> Vec<u8> {
         text = match (first, rest) {
             (b'%', _) if rest.get(..2).is_some_and(is_hex) => &rest[2..],
             (b'\\', [b'u', digits @ ..]) if digits.get(..4).is_some_and(is_hex) => &digits[4..],
+            (b'\\', [b'x', digits @ ..]) if digits.get(..2).is_some_and(is_hex) => &digits[2..],
             (b'&', _) if let Some(end) = rest.iter().take(6).position(|byte| *byte == b';') => {
                 &rest[end..]
             }
@@ -376,6 +400,14 @@ mod tests {
     fn escapes_do_not_hide_a_secret() {
         for spelling in ["a/b<é", "a\\/b\\u003c\\u00e9", "a%2Fb%3C%C3%A9", "A/B&lt;é"] {
             assert_eq!(super::without_escapes(spelling.as_bytes()), b"ab", "{spelling}");
+        }
+    }
+
+    #[test]
+    fn repeated_escapes_do_not_hide_a_secret() {
+        for spelling in [r"a\x2fb", r"a\\u002fb", "a%252Fb", "a%25252Fb", "a&amp;#x2F;b"] {
+            let readings = super::bare_readings(spelling.as_bytes());
+            assert!(readings.contains(&b"ab".to_vec()), "{spelling}");
         }
     }
 }
