@@ -53,6 +53,11 @@ impl Simple for Object {
 END
 CARGO_TARGET_DIR=$BUILDS runtime module build object -o object.wasm
 
+# Nothing but its name identifies an object of this type.
+cp object/src/lib.rs with_id.rs; sed -i 's/.stable_id("id")//' object/src/lib.rs
+CARGO_TARGET_DIR=$BUILDS runtime module build object -o without_id.wasm
+cat with_id.rs > object/src/lib.rs
+
 # The deletion of an object that can have a secret has no undo.
 sed -i 's|^    /// Its number.|    /// Its password.\n    password: Option<Secret>,\n&|; s|note, \.\.self|note, password: self.password.if_unchanged().unwrap(), ..self|' object/src/lib.rs
 CARGO_TARGET_DIR=$BUILDS runtime module build object -o with_password.wasm
@@ -459,6 +464,19 @@ scenario() {
     begin; site 'a a one 3001'; exits 0 apply; site 'renamed a one 3001'; exits 0 apply; runtime disown site --state-dir state
     site; (set +x; for run in $(seq 101); do apply > out; done)
     exits 3 undo; holds a 'one -'
+
+    : Without a stable id, new credentials delete and replace nothing until an adoption.
+    cp without_id.wasm object.wasm
+    rotated() { site "$@"; sed -i s/token-3001/token-second/ site.hcl; }
+    for next in 'k k one 3001' 'a b one 3001'; do
+        begin; site 'a a one 3001'; suggest; exits 0 apply
+        rotated "$next"; apply && exit 1; holds a 'one -'
+        rotated 'a a one 3001'; sed -i 's/^text.*/&\nmeta { adopt = true }/' site.hcl; exits 0 apply
+        rotated "$next"; exits 0 apply; [ ! -e 3001/a ]
+    done
+    begin; site 'a a one 3001'; exits 0 apply
+    rotated 'a a one 3001'; exits 0 apply
+    rotated 'k k one 3001'; exits 3 apply; holds a 'one -'
 
     : An undo that cannot bring the old object back keeps the new one.
     begin; cp with_password.wasm object.wasm
