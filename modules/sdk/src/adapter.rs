@@ -111,16 +111,15 @@ fn sort_by_attribute(mut changes: Vec<Change>) -> Vec<Change> {
 }
 
 impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
-    type Work = HeldWork<T>;
+    type Work = HeldWork;
 
     fn check(state: String, context: Context) -> NodeResult<lifecycle::CheckResult> {
         check_keys(&context.more)?;
         let desired: T::Desired = decode_desired(&state)?;
         let mut held = None;
         let result = T::check(&desired, &context)?.map_work(|work| {
-            let is_applied = Cell::new(false);
-            let applied = OnceCell::new();
-            held = Some(lifecycle::Work::new(HeldWork::<T> { desired, work, is_applied, applied }));
+            let steps = Box::new(StepsOf::<T> { desired, work, applied: OnceCell::new() });
+            held = Some(HeldWork { steps, is_applied: Cell::new(false) });
         });
         encode_check(result, held)
     }
@@ -129,7 +128,7 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
 /// Converts the result of a check. `work` belongs to a result that needs an apply.
 fn encode_check(
     result: CheckResult<()>,
-    work: Option<lifecycle::Work>,
+    work: Option<HeldWork>,
 ) -> NodeResult<lifecycle::CheckResult> {
     Ok(match result {
         CheckResult::InSync(Reading { observed, outputs, refreshable, validation }) => {
@@ -145,7 +144,7 @@ fn encode_check(
         CheckResult::NeedsApply(needed) => lifecycle::CheckResult::NeedsApply(lifecycle::Needed {
             action: needed.action,
             changes: sort_by_attribute(needed.changes),
-            work: work.expect("the result has had work"),
+            work: lifecycle::Work::new(work.expect("the result has had work")),
             incomplete_preview: needed.incomplete_preview,
             prerequisite: needed.prerequisite,
             handles_refresh: needed.handles_refresh,
@@ -269,14 +268,39 @@ impl<T: ResourceType> module::recovery::Guest for Adapter<T> {
 }
 
 /// Work that `check` found necessary. The component keeps it until the host drops it.
-pub struct HeldWork<T: ResourceType> {
+pub struct HeldWork {
+    steps: Box<dyn Steps>,
+    is_applied: Cell<bool>,
+}
+
+/// The work of any type.
+trait Steps {
+    fn apply(&self, context: &Context) -> NodeResult<Outcome>;
+
+    /// Returns `None` unless `apply` has succeeded.
+    fn verify(&self, context: &Context) -> Option<NodeResult<Verification>>;
+}
+
+struct StepsOf<T: ResourceType> {
     desired: T::Desired,
     work: T::Work,
-    is_applied: Cell<bool>,
     applied: OnceCell<T::Applied>,
 }
 
-impl<T: ResourceType> lifecycle::GuestWork for HeldWork<T> {
+impl<T: ResourceType> Steps for StepsOf<T> {
+    fn apply(&self, context: &Context) -> NodeResult<Outcome> {
+        let (outcome, applied) = T::apply(&self.desired, &self.work, context)?;
+        // The cell is empty, because the work is applied only once.
+        let _ = self.applied.set(applied);
+        Ok(outcome)
+    }
+
+    fn verify(&self, context: &Context) -> Option<NodeResult<Verification>> {
+        Some(T::verify(&self.desired, &self.work, self.applied.get()?, context))
+    }
+}
+
+impl lifecycle::GuestWork for HeldWork {
     fn apply(&self, context: Context) -> NodeResult<Outcome> {
         check_keys(&context.more)?;
         if self.is_applied.replace(true) {
@@ -284,20 +308,17 @@ impl<T: ResourceType> lifecycle::GuestWork for HeldWork<T> {
                 "the host called `apply` twice for the same work",
             )));
         }
-        let (outcome, applied) = T::apply(&self.desired, &self.work, &context)?;
-        // The cell is empty, because the work is applied only once.
-        let _ = self.applied.set(applied);
-        Ok(outcome)
+        self.steps.apply(&context)
     }
 
     fn verify(&self, context: Context) -> NodeResult<lifecycle::Verification> {
         check_keys(&context.more)?;
-        let Some(applied) = self.applied.get() else {
+        let Some(verification) = self.steps.verify(&context) else {
             return Err(unchanged(Diagnostic::new(
                 "the host called `verify` for work that was not applied",
             )));
         };
-        Ok(match T::verify(&self.desired, &self.work, applied, &context)? {
+        Ok(match verification? {
             Verification::Converged(observed) => {
                 lifecycle::Verification::Converged(encode_optional(observed.as_ref())?)
             }

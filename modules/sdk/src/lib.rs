@@ -82,6 +82,9 @@ pub mod testing;
 
 mod adapter;
 
+#[doc(hidden)]
+pub mod export;
+
 #[cfg(all(target_family = "wasm", feature = "allocator"))]
 mod memory;
 
@@ -98,7 +101,8 @@ pub use wit_bindgen as __wit_bindgen;
 macro_rules! export_resource_type {
     ($resource_type:ty) => {
         const _: () = {
-            type Exported = $crate::Adapter<$resource_type>;
+            use $crate::export::Exported;
+            $crate::__on_start!($crate::export::register::<$resource_type>);
             $crate::export_component!(Exported);
         };
     };
@@ -110,8 +114,21 @@ macro_rules! export_resource_type {
 #[macro_export]
 macro_rules! export_component {
     ($component:ident) => {
-        $crate::__report_panics!();
+        $crate::__on_start!($crate::panic::report_panics);
         $crate::bindings::export!($component with_types_in $crate::bindings);
+    };
+}
+
+/// Runs a function when the component starts. The entry must be in the crate of the
+/// component: the linker drops it from a library.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __on_start {
+    ($function:expr) => {
+        const _: () = {
+            #[cfg_attr(target_family = "wasm", used, unsafe(link_section = ".init_array"))]
+            static _ON_START: extern "C" fn() = $function;
+        };
     };
 }
 

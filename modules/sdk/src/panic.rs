@@ -12,18 +12,3 @@ pub extern "C" fn report_panics() {
         crate::bindings::runtime::host::log::panic(&format!("{message}{location}"));
     }));
 }
-
-/// Runs [`report_panics`] when the component starts. The entry must be in the crate of the
-/// component: the linker drops it from a library.
-#[doc(hidden)]
-#[macro_export]
-macro_rules! __report_panics {
-    () => {
-        #[cfg(target_family = "wasm")]
-        const _: () = {
-            #[used]
-            #[unsafe(link_section = ".init_array")]
-            static REPORT_PANICS: extern "C" fn() = $crate::panic::report_panics;
-        };
-    };
-}

@@ -232,7 +232,7 @@ macro_rules! export_provider {
     ($provider:ty) => {
         const _: () = {
             type Exported = $crate::provider::ProviderAdapter<$provider>;
-            $crate::__report_panics!();
+            $crate::__on_start!($crate::panic::report_panics);
     $crate::provider::bindings::export!(Exported with_types_in $crate::provider::bindings);
         };
     };

@@ -151,7 +151,7 @@ fn allocate() -> ! {
 }
 
 impl lifecycle::Guest for Broken {
-    type Work = HeldWork<Thing>;
+    type Work = HeldWork;
 
     fn check(desired: String, context: Context) -> NodeResult<lifecycle::CheckResult> {
         <HonestAdapter as lifecycle::Guest>::check(desired, context)
