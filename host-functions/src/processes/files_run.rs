@@ -39,7 +39,10 @@ impl HostContext {
         let verb = verb.unwrap_or("run");
         let arguments = command.arguments.iter().flat_map(GuestText::plain_parts);
         let mut paths = vec![command.program.as_bytes()];
-        if verb != "query" && command.writes.as_ref().is_none_or(Vec::is_empty) {
+        // An error about an argument would tell a contained module of paths that its sandbox hides.
+        let is_confined =
+            command.writes.as_ref().is_some_and(|writes| is_foreign || !writes.is_empty());
+        if verb != "query" && !is_confined {
             let named = arguments.flat_map(words).filter(|word| word.starts_with('/'));
             paths.extend(named.map(str::as_bytes));
             paths.extend(command.directory.as_ref().map(NodePath::as_bytes));

@@ -365,6 +365,23 @@ fn program_needs_execute_permission() {
 }
 
 #[test]
+fn confined_run_tells_nothing_of_its_arguments() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("hidden"), "").unwrap();
+    std::os::unix::fs::symlink("hidden", directory.path().join("link")).unwrap();
+
+    for name in ["link", "missing"] {
+        let mut context = attempt(Phase::Apply, |grant| {
+            *grant = Grant::none();
+            let any = ArgumentsPattern::parse(["/bin/true", "*"]).unwrap();
+            grant.objects.commands.insert("run", vec![any]);
+        });
+        let probe = format!("{}/{name}/../x", directory.path().display());
+        context.run(Command { confined: true, ..command("/bin/true", &[&probe]) }).unwrap();
+    }
+}
+
+#[test]
 fn module_cannot_run_writable_link() {
     let directory = tempfile::tempdir().unwrap();
     let (script, link) = (directory.path().join("script"), directory.path().join("link"));
