@@ -60,6 +60,8 @@ impl UndoneRun<'_> {
 struct RecordedObject {
     resource: ResourceId,
     inputs: String,
+    /// The fingerprint of its secrets.
+    secrets: Option<String>,
     /// Without the directories that many resources share.
     claims: BTreeSet<Claim>,
     is_created: bool,
@@ -80,7 +82,7 @@ struct RecordedObjects {
 
 impl RecordedObjects {
     fn read(connection: &Connection, undone: &UndoneRun<'_>) -> rusqlite::Result<Self> {
-        let sql = "SELECT resource, inputs, converged, run = ?2 AS is_of_run, removal ->> '$.access' IS NOT NULL AS gives_access, \
+        let sql = "SELECT resource, inputs, secrets, converged, run = ?2 AS is_of_run, removal ->> '$.access' IS NOT NULL AS gives_access, \
                    coalesce(removal ->> '$.is_created', 0) AS is_created, coalesce(removal ->> '$.deletes', 0) AS deletes, \
                    run IN (SELECT run FROM runs WHERE sequence > (SELECT sequence FROM runs WHERE run = ?2)) AS is_later \
                    FROM recorded WHERE owner = ?1";
@@ -91,6 +93,7 @@ impl RecordedObjects {
             let object = RecordedObject {
                 resource: parsed(row, "resource")?,
                 inputs: row.get("inputs")?,
+                secrets: row.get("secrets")?,
                 claims: BTreeSet::new(),
                 is_created: row.get("is_created")?,
                 deletes: row.get("deletes")?,
@@ -149,7 +152,26 @@ pub(crate) fn restore_and_merge(
     let earlier = RecordedObjects::read(connection, undone)?;
     merge_objects_of_modules(&rows, undone, &present, &earlier)?;
     correct_other_objects(&rows, undone, &present, &earlier)?;
+    doubt_secrets(&rows, &present, &RecordedObjects::read(connection, undone)?)?;
     rows.drop_copies()
+}
+
+/// No undo restores a password on a server, and a later run may have set another one under any address. So a fingerprint
+/// only stays if the object had it right before the undo. Otherwise the next apply sets the declared secrets again.
+fn doubt_secrets(
+    rows: &Rows<'_>,
+    present: &RecordedObjects,
+    merged: &RecordedObjects,
+) -> rusqlite::Result<()> {
+    for object in merged.by_address.values().filter(|object| object.secrets.is_some()) {
+        let is_confirmed = present.by_address.get(&object.resource).is_some_and(|last| {
+            last.is_converged && last.secrets == object.secrets && last.claims == object.claims
+        });
+        if !is_confirmed {
+            rows.forget_fingerprint(&object.resource)?;
+        }
+    }
+    Ok(())
 }
 
 /// Chooses between the `present` record of each object and the `earlier` one, which the tables have now.
@@ -306,6 +328,12 @@ impl Rows<'_> {
             "UPDATE recorded SET removal = json_set(coalesce(removal, '{{}}'), '$.{name}', json('{value}')) WHERE owner = ?1 AND resource = ?2"
         );
         self.connection.execute(&sql, params![self.owner, resource.to_string()]).map(drop)
+    }
+
+    /// Leaves a fingerprint that matches no values. None at all would say that the object has no secrets.
+    fn forget_fingerprint(&self, resource: &ResourceId) -> rusqlite::Result<()> {
+        let sql = "UPDATE recorded SET secrets = 'unknown' WHERE owner = ?1 AND resource = ?2";
+        self.connection.execute(sql, params![self.owner, resource.to_string()]).map(drop)
     }
 
     /// Returns true if the last change that `run` has made to the record has not deleted it.

@@ -490,5 +490,15 @@ scenario() {
     site 'a a one 3001' 'renamed b one 3001'; with_password; exits 0 apply
     sed -i s/one/edited/ 3001/a
     site 'renamed b one 3001'; exits 3 apply; says 'changed it since the last run (text)'; holds a 'edited -'
+
+    : An undo vouches for no password that a later run has replaced under another address.
+    begin; site 'a a one 3001'; with_password; exits 0 apply
+    site 'a a two 3001'; with_password; exits 0 apply
+    exits 0 undo; site 'a a one 3001'; with_password; exits 0 plan --detailed-exitcode
+    site 'a a two 3001'; with_password; exits 0 apply --json; update=$(run_of out)
+    site 'b a two 3001'; with_password; sed -i s/hunter2/leaked/ site.hcl; exits 0 apply
+    exits 0 undo "$update"
+    site 'a a one 3001'; with_password; exits 0 apply; says password
+    exits 0 apply; says 'no changes'
 }
 isolated
