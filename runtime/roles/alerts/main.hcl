@@ -90,6 +90,9 @@ locals {
     request() { curl --globoff --fail --silent --show-error --output /dev/null --location --max-redirs 0 --max-time 20 --retry 2 "$@"; }
     test ! -e /etc/alerts-ping.curlrc || request --config /etc/alerts-ping.curlrc
 
+    # The first apply stores the program only at its end.
+    test -e /usr/lib/runtime-program || test -n "$(find "$0" -mmin +60)" || exit 0
+
     test -e reported || cat /var/lib/alerts-reported > reported 2> /dev/null
     test -e before || cp reported before
     timeout 10m /usr/lib/runtime-program status --json | tail -n 1 > status
