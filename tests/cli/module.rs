@@ -168,7 +168,7 @@ fn new_never_overwrites_crate() {
     assert_snapshot!(node.run(&["module", "new", "greeting"]), @"
     exit 0
     --- stderr
-    wrote a crate for `greeting` to `greeting`, 125 files
+    wrote a crate for `greeting` to `greeting`, 126 files
     next: edit `src/lib.rs` in that directory, and run there
       cargo test --lib
       runtime module build -o greeting.wasm
