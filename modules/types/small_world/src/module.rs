@@ -74,11 +74,27 @@ mod bindings {
     });
 }
 
+const ONLY_LOG: &str = "`describe` and the rules can only call `log`";
+
+fn denied<T>(reason: &str) -> Result<T, NodeError> {
+    Err(NodeError::Denied(reason.to_owned()))
+}
+
 /// Serves the imports of the module until it returns, and returns that last event.
 fn call(call: &Call, object: Option<&Object>) -> Event {
+    // The host only knows the phase, and an apply also calls `get` and the rules.
+    let may_change = matches!(call, Call::Set(_) | Call::Delete(_));
+    let may_read = may_change || matches!(call, Call::Get(_));
+
     let mut event = start(call);
     loop {
         let answer = match event {
+            Event::WriteFile(_) | Event::Run(_) | Event::Send(_) if !may_change => {
+                Answer::Change(denied("only `set` and `delete` can change something"))
+            }
+            Event::ReadFile(_) if !may_read => Answer::ReadFile(denied(ONLY_LOG)),
+            Event::Query(_) if !may_read => Answer::Query(denied(ONLY_LOG)),
+            Event::Fetch(_) if !may_read => Answer::Fetch(denied(ONLY_LOG)),
             Event::ReadFile((path,)) => Answer::ReadFile(answer(node::read_file(&path))),
             Event::WriteFile((path, text)) => Answer::Change(answer(node::write_file(&path, text))),
             Event::Query((line, input)) => Answer::Query(answer(node::query(line, input))),

@@ -6,8 +6,9 @@
 runtime module new gitea_label --language python
 (cd gitea_label; python3 -m unittest)
 
-# One more line has a mistake.
-sed 's/^def get(declared):/&\n    declared["name"] == "oops" and declared["colour"]/' \
+# One more line has a mistake, and another sends a request from the `get` after `set`.
+sed -e 's/^def get(declared):/&\n    declared["name"] == "oops" and declared["colour"]/' \
+    -e 's/^    return found\[0\]/    found and declared["name"] == "sly" and delete({**declared, **found[0]})\n&/' \
     "$EXAMPLES/gitea_label/main.py" > gitea_label/main.py
 PATH=$BUILDS/python/bin:$PATH CARGO_TARGET_DIR=$PWD/target runtime module build gitea_label -o gitea_label.wasm
 
@@ -32,5 +33,8 @@ scenario() {
 
     manifest 'name = "oops"' 'color = "00ff00"'
     exits 1 plan; says "KeyError: 'colour' (main.py, line 31)"
+
+    manifest 'name = "sly"' 'color = "00ff00"'
+    exits 1 apply; says 'only `set` and `delete`'; labels | grep sly
 }
 isolated
