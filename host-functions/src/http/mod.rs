@@ -38,11 +38,8 @@ const MAX_BODY_BYTES: u32 = 4 << 20;
 /// Maximum size of a file with certificates, in bytes.
 const MAX_CA_FILE_BYTES: u64 = 4 << 20;
 
-/// Length of the start of an error answer that the report shows, in characters.
+/// Length of the start of an error answer that `--reveal` shows, in characters.
 const QUOTED_ERROR_CHARS: usize = 300;
-
-/// Length of a part of a secret that keeps an error answer out of the report, in letters and digits.
-const SECRET_PART_BYTES: usize = 6;
 
 /// Request with all its inputs. Contains the slots of sensitive values, not the values.
 #[derive(Debug)]
@@ -207,7 +204,8 @@ impl HostContext {
     /// Sends the request of a guest.
     ///
     /// An error page may quote the start of the request. With a longer URL, the guest could make that quote end inside
-    /// its token. So it gets only the status of such an answer.
+    /// its token. So it gets only the status of such an answer. Nor does the report get the page: any filter for parts of
+    /// the token would confirm a guess of such a part.
     fn exchange(
         &mut self,
         agent: &Agent,
@@ -216,8 +214,8 @@ impl HostContext {
         let response = self.send(agent, request)?;
         let status = response.status;
         if !(200..300).contains(&status) && self.credentials(request).next().is_some() {
-            if let Some(text) = self.quotable_error(request, &response) {
-                self.log.add(Level::Info, &format!("the server answers {status}: {text}"));
+            if status != 404 && !response.body.is_empty() {
+                self.reveal_error_page(request, &response);
             }
             return Ok(Response { status, headers: Vec::new(), body: Vec::new(), withheld: false });
         }
@@ -232,30 +230,18 @@ impl HostContext {
         Ok(response)
     }
 
-    /// Returns the start of an error answer for the report, unless it has a part of a secret of the request.
-    fn quotable_error(&self, request: &HttpRequest, response: &Response) -> Option<String> {
-        if response.status == 404 || response.body.is_empty() {
-            return None;
+    fn reveal_error_page(&mut self, request: &HttpRequest, response: &Response) {
+        if self.node().revealed().is_none() {
+            let status = response.status;
+            let hint = format!("the server answers {status}; pass `--reveal` to see its reason");
+            self.log.add(Level::Info, &hint);
+            return;
         }
-        let text = str::from_utf8(&response.body).ok()?;
-        let start: String = text.trim().chars().take(QUOTED_ERROR_CHARS).collect();
-        let bare = bare_readings(start.as_bytes()).join(&b' ');
 
-        for text in request.texts() {
-            let mut forms = self.encoded_secrets(text).ok()?;
-            forms.extend(text.slots().filter_map(|slot| self.assets().secret(slot)));
-            // Only letters and digits of ASCII look the same in each encoding.
-            if forms.iter().any(|form| !form.is_ascii()) {
-                return None;
-            }
-            for form in forms.iter().map(|form| without_escapes(form)) {
-                let mut parts = form.windows(SECRET_PART_BYTES);
-                if parts.any(|part| memmem::find(&bare, part).is_some()) {
-                    return Some("(withheld, since it quotes a secret)".to_owned());
-                }
-            }
-        }
-        Some(start)
+        let page = String::from_utf8_lossy(&response.body);
+        let start = page.trim().chars().take(QUOTED_ERROR_CHARS).collect();
+        let slots = request.texts().flat_map(GuestText::slots);
+        self.reveal_text(&request.target.origin, start, slots);
     }
 
     /// Returns the values of the headers with a secret that the module may not read.

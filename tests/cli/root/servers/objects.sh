@@ -454,10 +454,11 @@ scenario() {
         rm hidden; exits 0 apply; [ ! -e 3001/a ]
     done
 
-    : A module gets no answer that quotes the start or the end of its token.
+    : Neither a module nor the report gets an answer that quotes the start or the end of the token.
     for side in start end; do
-        begin; site 'a a one 3001'; echo $side > quote; exits 1 apply; rm quote
-        says 'status 400'; says 'quotes a secret'; omits en-30
+        begin; site 'a a one 3001'; echo $side > quote; exits 1 apply
+        says 'status 400'; says --reveal; omits en-30
+        exits 1 plan --reveal; says en-30; rm quote
     done
 
     : An undo keeps a disowned object.
