@@ -8,7 +8,7 @@ use rusqlite::{Connection, OptionalExtension, Row, params};
 
 use super::claims::{ClaimConflicts, ClaimIndex, OwnedClaim};
 use super::error::StoreError;
-use super::recorded::DroppedPart;
+use super::recorded::{DroppedPart, doubt_fingerprint};
 use super::rows::{canonical_json_or_null, claim_in, parsed};
 use super::runs::Receipt;
 use super::store::{StateView, Store};
@@ -290,7 +290,14 @@ fn replace_claims(
     if !released.is_empty() || !changed.is_empty() {
         let mut delete =
             connection.prepare("DELETE FROM claims WHERE owner = ?1 AND resource = ?2")?;
-        for resource in released.keys() {
+        let new_claims: HashMap<_, _> =
+            changed.iter().map(|new| (&new.resource, &new.claims)).collect();
+        for (resource, held) in &released {
+            // Another resource can then set another password, while this one is blocked or skipped.
+            let is_kept = |claim| new_claims.get(resource).is_some_and(|new| new.contains(claim));
+            if !held.iter().all(is_kept) {
+                doubt_fingerprint(connection, owner.as_str(), resource)?;
+            }
             delete.execute([owner.as_str(), &resource.to_string()])?;
         }
         insert_claims(connection, owner, &changed)?;

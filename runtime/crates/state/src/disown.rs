@@ -258,6 +258,8 @@ fn disown_claim(
             params![domain, key.0, qualifier, disown.owner.as_str(), resource.to_string()],
         )
         .map_err(&failed)?;
+    crate::recorded::doubt_fingerprint(batch.connection(), disown.owner.as_str(), resource)
+        .map_err(&failed)?;
     let json = serde_json::to_value(held)
         .map_err(|error| failed(rusqlite::Error::ToSqlConversionFailure(Box::new(error))))?;
     let detail = canonical(&json).map_err(&failed)?;

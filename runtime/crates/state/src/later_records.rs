@@ -11,6 +11,7 @@ use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use rusqlite::{Connection, params};
 
 use crate::inverse::TABLES;
+use crate::recorded::doubt_fingerprint;
 use crate::rows::{claim_in, parsed};
 
 /// What an undo has done to the objects of a run.
@@ -168,7 +169,7 @@ fn doubt_secrets(
             last.is_converged && last.secrets == object.secrets && last.claims == object.claims
         });
         if !is_confirmed {
-            rows.forget_fingerprint(&object.resource)?;
+            doubt_fingerprint(rows.connection, rows.owner, &object.resource)?;
         }
     }
     Ok(())
@@ -328,12 +329,6 @@ impl Rows<'_> {
             "UPDATE recorded SET removal = json_set(coalesce(removal, '{{}}'), '$.{name}', json('{value}')) WHERE owner = ?1 AND resource = ?2"
         );
         self.connection.execute(&sql, params![self.owner, resource.to_string()]).map(drop)
-    }
-
-    /// Leaves a fingerprint that matches no values. None at all would say that the object has no secrets.
-    fn forget_fingerprint(&self, resource: &ResourceId) -> rusqlite::Result<()> {
-        let sql = "UPDATE recorded SET secrets = 'unknown' WHERE owner = ?1 AND resource = ?2";
-        self.connection.execute(sql, params![self.owner, resource.to_string()]).map(drop)
     }
 
     /// Returns true if the last change that `run` has made to the record has not deleted it.

@@ -339,3 +339,14 @@ fn from_row(row: &Row<'_>) -> rusqlite::Result<(ResourceId, ResourceRecord)> {
     };
     Ok((parsed(row, 0)?, recorded))
 }
+
+/// Notes that the object of a record may have other secrets by now, so that the next apply sets the declared ones again.
+/// With a `?` at its end, a fingerprint matches no values.
+pub(crate) fn doubt_fingerprint(
+    connection: &rusqlite::Connection,
+    owner: &str,
+    resource: &ResourceId,
+) -> rusqlite::Result<()> {
+    let sql = "UPDATE recorded SET secrets = secrets || '?' WHERE owner = ?1 AND resource = ?2 AND secrets NOT LIKE '%?'";
+    connection.execute(sql, [owner, &resource.to_string()]).map(drop)
+}

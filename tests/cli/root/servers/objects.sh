@@ -501,5 +501,11 @@ scenario() {
     exits 0 undo "$update"
     site 'a a one 3001'; with_password; exits 0 apply; says password
     exits 0 apply; says 'no changes'
+
+    : Nor does a resource that has given up the claim on its object for a while.
+    keeping() { site "$@"; sed -i /^removed/d site.hcl; with_password; }
+    begin; keeping 'a a one 3001'; exits 0 apply
+    keeping 'a b one 3001' 'stopgap a one 3001'; sed -i s/hunter2/leaked/ site.hcl; exits 0 apply --skip object.a
+    keeping 'a a one 3001'; exits 0 apply; says password
 }
 isolated

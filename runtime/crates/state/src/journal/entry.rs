@@ -258,6 +258,11 @@ impl SecretOrigin {
 }
 
 impl ResourceRecord {
+    /// Returns the fingerprint of the secrets that the run of this record has used, even if the object may have others by now.
+    pub fn used_secrets(&self) -> Option<&str> {
+        self.secrets.as_deref().map(|fingerprint| fingerprint.trim_end_matches('?'))
+    }
+
     /// Returns true if a difference from `desired` is drift. An earlier run must have observed the
     /// object as converged, with the same desired state, sensitive values and component. Something
     /// else has then changed it since. A command that runs in every run has no observation, so it

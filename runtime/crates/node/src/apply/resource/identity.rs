@@ -396,7 +396,7 @@ impl ResourceTurn<'_> {
             return false;
         }
         self.has_other_location(recorded)
-            && recorded.secrets != self.run.fingerprints.of(self.resolved)
+            && recorded.used_secrets() != self.run.fingerprints.of(self.resolved).as_deref()
     }
 
     /// Returns true if the block `configuration` of a record names another place than that of today.
