@@ -479,6 +479,13 @@ scenario() {
     rotated 'a a one 3001'; exits 0 apply
     rotated 'k k one 3001'; exits 3 apply; holds a 'one -'
 
+    : The same holds for a replacement in a manifest that keeps what it no longer declares.
+    begin; site 'a a one 3001'; sed -i /^removed/d site.hcl; exits 0 apply
+    rotated 'a b one 3001'; sed -i /^removed/d site.hcl; exits 1 apply; holds a 'one -'
+    cp first.wasm object.wasm
+    begin; site 'a a one 3001'; suggest; sed -i /^removed/d site.hcl; exits 0 apply
+    absent 's/token-3001/token-stranger/; /^removed/d'; exits 1 apply; says 'credentials have changed'
+
     : An undo that cannot bring the old object back keeps the new one.
     begin; cp with_password.wasm object.wasm
     site 'a a one 3001'; suggest; exits 0 apply

@@ -206,13 +206,12 @@ impl ResourceTurn<'_> {
     fn has_new_login(&self) -> bool {
         let Some(recorded) = self.recorded() else { return false };
         let last = self.recorded_desired_state(recorded).json();
-        if !self.resolved.admitted().is_for_api()
-            || !recorded.removal.deletes
-            || last["ensure"] == ABSENT
-        {
+        if !self.resolved.admitted().is_for_api() || last["ensure"] == ABSENT {
             return false;
         }
 
+        // Version 0.3.0 has recorded the credentials only with `removed = "delete"`.
+        let knows_secrets = recorded.removal.deletes || !recorded.removal.secret_origins.is_empty();
         // A type with a constant `origin` may have its token among the attributes of the object.
         let slots = &self.resolved.secrets;
         let has_shared_login = slots.iter().any(is_configuration_slot);
@@ -226,7 +225,8 @@ impl ResourceTurn<'_> {
             slots.iter().filter(|slot| !has_shared_login || is_configuration_slot(slot));
 
         let settings = self.plain_settings(&self.resolved.desired.json());
-        logins.any(is_new_secret) || !settings.is_subset(&self.plain_settings(&last))
+        (knows_secrets && logins.any(is_new_secret))
+            || !settings.is_subset(&self.plain_settings(&last))
     }
 
     /// Returns true if a foreign module has seen an object under the recorded name, and its check has then found none.

@@ -148,13 +148,6 @@ impl ResourceTurn<'_> {
                 removal.skipped_roles.clone_from(&self.resolved.catalog().skipped_roles);
             }
             removal.has_own_configuration = self.resolved.resource().has_own_configuration;
-            let is_for_api = self.resolved.admitted().is_for_api();
-            let slots = self.resolved.secrets.iter();
-            removal.secret_origins = slots
-                .filter_map(|slot| {
-                    Some((slot.clone(), self.run.fingerprints.origin(slot, is_for_api)?))
-                })
-                .collect();
             removal.requires = self
                 .row
                 .prerequisites
@@ -164,6 +157,17 @@ impl ResourceTurn<'_> {
                 .collect();
             removal.subscribers =
                 self.run.subscriptions.subscribers(self.resolved.id()).into_iter().collect();
+        }
+
+        // A replacement and `ensure = "absent"` delete too, so they must notice the credentials of another account.
+        let is_for_api = self.resolved.admitted().is_for_api();
+        if removal.deletes || is_for_api {
+            let slots = self.resolved.secrets.iter();
+            removal.secret_origins = slots
+                .filter_map(|slot| {
+                    Some((slot.clone(), self.run.fingerprints.origin(slot, is_for_api)?))
+                })
+                .collect();
         }
 
         removal
