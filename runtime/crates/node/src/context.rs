@@ -23,8 +23,8 @@ use crate::foreign_modules::ForeignModules;
 use crate::request::NodeRequest;
 use crate::secrets::{SECRETS_PATH, sensitive_values};
 
-/// File of the state that lists each other `--secrets-dir` of an apply.
-const SECRET_DIRECTORIES_FILE: &str = "access/secret-directories";
+/// File of the state that lists where the secrets of earlier applies are.
+const SECRET_PLACES_FILE: &str = "access/secret-directories";
 
 /// Default places of policy, settings of the agent, secrets, facts, state and compiled code, below a root.
 const DEFAULT_RUNTIME_PATHS: [&str; 6] = [
@@ -80,24 +80,17 @@ impl RunContext {
         // A later run on the root itself uses these, whatever the options of this run name.
         let usual: Vec<PathBuf> =
             DEFAULT_RUNTIME_PATHS.iter().map(|place| request.root.join(place)).collect();
-        // An undo runs modules too, and has no `--secrets-dir`.
+        // An undo runs modules too, and has no `--secrets-dir`, `--var-file` or bundle.
         let has_catalog = request.bundle.is_some() || request.manifest.is_some();
-        let earlier = if has_catalog { Vec::new() } else { secret_directories(request) };
+        let earlier = if has_catalog { Vec::new() } else { secret_places(request) };
 
         // No resource can access these paths. The bundle is among them because it can contain
         // secrets.
-        let bundle = request.bundle.as_ref().and_then(BundleFile::path);
-        let own = [
-            request.program.as_deref(),
-            request.policy.as_deref(),
-            request.cache.as_deref(),
-            bundle,
-        ];
-        let inputs: Vec<_> =
-            request.manifest.iter().flat_map(|manifest| manifest.private_files()).collect();
+        let own = [request.program.as_deref(), request.policy.as_deref(), request.cache.as_deref()];
+        let inputs = private_inputs(request);
         let own = own
             .into_iter()
-            .chain(inputs.iter().map(|path| Some(path.as_path()).filter(|path| is_file(path))))
+            .chain(inputs.iter().map(|path| Some(path.as_path())))
             .chain([Some(request.state_dir.as_path()), Some(request.secrets_dir.as_path())]);
         let others = usual.iter().chain(&earlier).map(PathBuf::as_path);
         let protected: Vec<&Path> = own.flatten().chain(others).collect();
@@ -144,22 +137,41 @@ impl RunContext {
     }
 }
 
-/// Returns each `--secrets-dir` of an earlier apply that may still exist.
-fn secret_directories(request: &NodeRequest) -> Vec<PathBuf> {
-    let mut directories: Vec<PathBuf> =
-        read_json(&request.state_dir.join(SECRET_DIRECTORIES_FILE)).unwrap_or_default();
-    directories.retain(|path| !matches!(rustix::fs::stat(path), Err(rustix::io::Errno::NOENT)));
-    directories
+/// Returns the files of this command that may contain secrets.
+fn private_inputs(request: &NodeRequest) -> Vec<PathBuf> {
+    let bundle = request.bundle.as_ref().and_then(BundleFile::path).map(Path::to_owned);
+    let of_manifest = request.manifest.iter().flat_map(|manifest| manifest.private_files());
+    bundle.into_iter().chain(of_manifest.filter(|path| is_file(path))).collect()
 }
 
-/// Stores where the secrets of this apply are, so that later commands hide them too. The caller must hold the lock of the state.
-pub(crate) fn remember_secret_directory(request: &NodeRequest) -> Result<(), NodeError> {
-    let directory = real_path(&request.secrets_dir);
-    let mut known = secret_directories(request);
-    let is_new = directory != Path::new(SECRETS_PATH) && !known.contains(&directory);
-    if is_new && directory.to_str().is_some() && rustix::fs::stat(&directory).is_ok() {
-        known.push(directory);
-        write_json(&request.state_dir.join(SECRET_DIRECTORIES_FILE), &known)?;
+/// Returns the places of the secrets of earlier applies that may still exist.
+fn secret_places(request: &NodeRequest) -> Vec<PathBuf> {
+    let mut places: Vec<PathBuf> =
+        read_json(&request.state_dir.join(SECRET_PLACES_FILE)).unwrap_or_default();
+    places.retain(|path| !matches!(rustix::fs::stat(path), Err(rustix::io::Errno::NOENT)));
+    places
+}
+
+/// Stores where the secrets of this apply are, so that its undo hides them too. The caller must hold the lock of the state.
+pub(crate) fn remember_secret_places(
+    request: &NodeRequest,
+    has_foreign_module: bool,
+) -> Result<(), NodeError> {
+    // Another manifest may manage such a file, and its undo can then no longer restore the file.
+    let mut places = if has_foreign_module { private_inputs(request) } else { Vec::new() };
+    places.retain(|path| is_file(path) && !path.starts_with(&request.state_dir));
+    places.push(request.secrets_dir.clone());
+
+    let mut known = secret_places(request);
+    let count = known.len();
+    for place in places.iter().map(|path| real_path(path)) {
+        let is_new = place != Path::new(SECRETS_PATH) && !known.contains(&place);
+        if is_new && place.to_str().is_some() && rustix::fs::stat(&place).is_ok() {
+            known.push(place);
+        }
+    }
+    if known.len() > count {
+        write_json(&request.state_dir.join(SECRET_PLACES_FILE), &known)?;
     }
     Ok(())
 }

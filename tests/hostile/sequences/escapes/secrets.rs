@@ -41,17 +41,19 @@ fn undo_hides_secrets_of_its_run_from_check() {
         arguments: vec![format!("bytes:/data/0/shared/{name}").into(), 0.into()],
         times: 1,
     };
-    let checks = [observe("plain"), observe("secrets/db")];
+    let checks = [observe("plain"), observe("secrets/db"), observe("vars.hcl")];
     let case = case(Mounts::None, checks.into_iter().chain(change_with_undo(&post("b", ""), 1)));
     let world = World::of(&case);
-    world.machine.shell("mkdir -p /data/0/shared; cd /data/0/shared; touch plain; umask 77; cp -a /etc/runtime/secrets .; printf hunter2 > secrets/db");
-    let _ = world.apply(&case.manifest(0), "--secrets-dir /data/0/shared/secrets").success();
+    world.machine.shell("mkdir -p /data/0/shared; cd /data/0/shared; touch plain vars.hcl; umask 77; cp -a /etc/runtime/secrets .; printf hunter2 > secrets/db");
+    let options = "--secrets-dir /data/0/shared/secrets --var-file /data/0/shared/vars.hcl";
+    let _ = world.apply(&case.manifest(0), options).success();
 
     let undo =
         world.machine.run(&["sh", "-c", "RUNTIME_LOG=text runtime undo --owner site --dry-run"]);
 
     assert_contains(&undo, "object.observe succeeded");
     assert_contains(&undo, "no policy can allow this call for `/data/0/shared/secrets`");
+    assert_contains(&undo, "no policy can allow this call for `/data/0/shared/vars.hcl`");
 }
 
 #[test]

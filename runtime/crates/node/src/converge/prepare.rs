@@ -328,7 +328,8 @@ impl Convergence<'_> {
         })?;
 
         context.persist_marks(&request.state_dir)?;
-        crate::context::remember_secret_directory(request)?;
+        let has_foreign_module = self.admitted.modules.values().any(|module| !module.grant.builtin);
+        crate::context::remember_secret_places(request, has_foreign_module)?;
         sensitive_values::store(request, &context.node)?;
 
         store.move_records(run, self.owner(), &joined.renamed)?;
