@@ -30,7 +30,8 @@ status 0 'backup 0 h old'; grep 'certificates last' output
 
 # The watch sends one message for a fault that lasts, and one for its repair. The test starts each round itself.
 systemctl is-active alerts-watch.timer; systemctl stop alerts-watch.timer
-rounds() { : > /root/received; for round in $(seq $1); do systemctl start alerts-watch; done; }
+# systemd allows five starts in ten seconds, and `reset-failed` clears that count.
+rounds() { : > /root/received; systemctl reset-failed; for round in $(seq $1); do systemctl start alerts-watch; done; }
 mv /usr/lib/runtime-program /root; rounds 3; not test -s /root/received; mv /root/runtime-program /usr/lib
 mount -t tmpfs -o size=1m none /mnt; head -c 1m /dev/zero > /mnt/full
 rounds 1; not test -s /root/received
