@@ -486,6 +486,11 @@ scenario() {
     begin; site 'a a one 3001'; suggest; sed -i /^removed/d site.hcl; exits 0 apply
     absent 's/token-3001/token-stranger/; /^removed/d'; exits 1 apply; says 'credentials have changed'
 
+    : Nor does such a manifest miss an object without a record, until it disowns the object.
+    begin; site 'a a one 3001'; sed -i /^removed/d site.hcl; touch slow; exits 1 apply; rm slow
+    absent 's/token-3001/token-stranger/; /^removed/d'; exits 1 apply; says 'credentials have changed'
+    runtime disown site --state-dir state; exits 0 apply
+
     : An undo that cannot bring the old object back keeps the new one.
     begin; cp with_password.wasm object.wasm
     site 'a a one 3001'; suggest; exits 0 apply

@@ -120,7 +120,7 @@ impl ResourceTurn<'_> {
         // A type with a constant `origin` may have its token among the attributes of the object.
         let has_shared_login = self.resolved.secrets.iter().any(is_configuration_slot);
         let login = self.login(|slot| !has_shared_login || is_configuration_slot(slot));
-        !self.resolved.is_removal() && entry.deletes && !login.is_subset(&entry.login)
+        !self.resolved.is_removal() && !login.is_subset(&entry.login)
     }
 
     /// Returns the settings of the resource, and the fingerprints of those of its secrets that `counts` selects.
