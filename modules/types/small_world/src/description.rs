@@ -169,7 +169,8 @@ impl Field {
             rules
         } else if has(Options::OUTPUT) {
             rules.replace_on_drift(name, must_replace)
-        } else if has(Options::CONFIGURATION) {
+        } else if has(Options::CONFIGURATION) && has(Options::REPLACES) {
+            // The host asks no rule about a setting, so it refuses `may-replace` there.
             rules.replace_on_configuration(name)
         } else if has(Options::REPLACES) {
             rules.replace(name)

@@ -200,6 +200,11 @@ fn check_selectors(description: &Description) -> Result<(), String> {
     };
     let of_inputs = || equality.iter().chain(replace).chain(replace_when);
     if let Some(name) = of_inputs().find(is_unknown) {
+        if comparable(description.attributes_of(Some(CONFIGURATION_BLOCK)), name) {
+            return Err(format!(
+                "`{name}` is a setting of the block `{CONFIGURATION_BLOCK}`, so no rule of the module can compare its values"
+            ));
+        }
         return Err(format!("the selector `{name}` is not an attribute, or is sensitive"));
     }
     for (outer, inner) in of_inputs().filter_map(|name| name.split_once('.')) {
