@@ -42,7 +42,7 @@ pub struct Catalog {
     pub audience: Vec<String>,
     /// Always [`CATALOG_VERSION`].
     pub catalog_version: u32,
-    /// Values of the block `configuration` of each type without resources, if it has a server or a secret.
+    /// Values of the block `configuration` of each type, if no resource uses it, and it has a server or a secret.
     /// With them, a node deletes the last objects of that type.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub configurations: BTreeMap<TypeName, Json>,

@@ -49,8 +49,8 @@ pub fn suggest(
         );
     }
 
-    for name in catalog.configurations.keys().filter(|name| builtins.named(name.as_str()).is_none())
-    {
+    let unused = catalog.configurations.keys().filter(|name| !modules.contains_key(*name));
+    for name in unused.filter(|name| builtins.named(name.as_str()).is_none()) {
         rules.push(format!(
             "# `{name}` has no resources. Keep its earlier rule until a run has deleted its objects."
         ));

@@ -412,6 +412,11 @@ scenario() {
         site "$next"; apply || true; exits 0 apply; [ ! -e 3001/a ]
     done
 
+    : The shared block deletes its last object, although the other resources have their own blocks.
+    shared() { printf '%s\n' 'configuration "object" {' 'server = "http://127.0.0.1:3001"' 'token = sensitive("token-3001")' '}' >> site.hcl; }
+    begin; site 'k k one 3002'; shared; echo 'resource "object" "a" { name = "a" }' >> site.hcl; exits 0 apply; [ -e 3001/a ]
+    site 'k k one 3002'; shared; exits 0 apply; [ ! -e 3001/a ]
+
     : Only one manifest declares an object.
     begin; site 'a a one 3001'; exits 0 apply
     sed -i 's/"site"/"other"/' site.hcl; exits 4 apply; says 'in only one manifest'

@@ -1,5 +1,5 @@
-//! The `configuration` block of a type whose last resource has left the manifest. The node needs its
-//! credentials to delete the object.
+//! The `configuration` block that no resource of the manifest uses any more. The node needs its
+//! credentials to delete the objects of those resources.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,12 +17,14 @@ use super::exports::ExportScope;
 use crate::manifest::ManifestBlock;
 
 impl Compiler {
-    /// Returns the values of each block that has no resource of its type.
+    /// Returns the values of each block that no resource uses.
     pub(super) fn configurations_without_resources(self: &Arc<Self>) -> BTreeMap<TypeName, Json> {
         let manifest = self.manifest();
         let mut configurations = BTreeMap::new();
         for (type_name, block) in &manifest.configurations {
-            if manifest.resources.iter().any(|resource| resource.id.type_name == *type_name) {
+            let of_type =
+                manifest.resources.iter().filter(|resource| resource.id.type_name == *type_name);
+            if of_type.flat_map(|resource| resource.blocks.iter()).any(|block| block.is_shared) {
                 continue;
             }
 

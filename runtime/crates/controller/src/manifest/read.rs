@@ -702,15 +702,8 @@ impl<'s> ManifestReader<'s> {
     ) -> Option<ManifestBlock> {
         let mut of_type: Vec<_> =
             resources.iter_mut().filter(|it| it.id.type_name == *type_name).collect();
-        let has_resources = !of_type.is_empty();
         of_type.retain(|it| it.blocks.iter().all(|block| block.name != CONFIGURATION_BLOCK));
-        if has_resources && of_type.is_empty() {
-            let span = self.header(block);
-            let error =
-                self.error(&span, format!("the configuration of `{type_name}` has no effect"));
-            error.label = "each resource has its own".to_owned();
-            error.hint = Some("remove it".to_owned());
-        }
+        let has_resources = !of_type.is_empty();
 
         for resource in of_type {
             let configuration = ManifestBlock {
