@@ -484,6 +484,12 @@ scenario() {
     rotated 'a a one 3001'; exits 0 apply
     rotated 'k k one 3001'; exits 3 apply; holds a 'one -'
 
+    : Nor does an absent resource delete, also after a run that has found an equal object with those credentials.
+    absent s/token-3001/token-second/; exits 1 apply; says 'object of another account'; holds a 'one -'
+    begin; site 'a a one 3001'; exits 0 apply
+    absent s/token-3001/token-second/; exits 1 apply; says 'object of another account'; holds a 'one -'
+    absent 's/token-3001/token-second/; s/"absent"/&\nmeta { adopt = true }/'; exits 0 apply; [ ! -e 3001/a ]
+
     : The same holds for a replacement in a manifest that keeps what it no longer declares.
     begin; site 'a a one 3001'; sed -i /^removed/d site.hcl; exits 0 apply
     rotated 'a b one 3001'; sed -i /^removed/d site.hcl; exits 1 apply; holds a 'one -'

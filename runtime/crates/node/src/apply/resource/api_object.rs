@@ -114,9 +114,11 @@ impl ResourceTurn<'_> {
 
     /// Returns true if the resource has other credentials than the run that may have created its object.
     pub(super) fn is_listed_with_other_login(&self) -> bool {
-        let Some(entry) = object_of(self.resolved).and_then(|object| self.listed(&object)) else {
-            return false;
-        };
+        let entry = object_of(self.resolved).and_then(|object| self.listed(&object));
+        entry.is_some_and(|entry| self.has_other_login_than(&entry))
+    }
+
+    fn has_other_login_than(&self, entry: &ApiObjectEntry) -> bool {
         // A type with a constant `origin` may have its token among the attributes of the object.
         let has_shared_login = self.resolved.secrets.iter().any(is_configuration_slot);
         let login = self.login(|slot| !has_shared_login || is_configuration_slot(slot));
@@ -156,7 +158,14 @@ impl ResourceTurn<'_> {
         deletes: bool,
     ) -> Result<(), JournalError> {
         let resource = self.resolved.id().clone();
-        let entry = ApiObjectEntry { status, deletes, resource, login: self.login(|_| true) };
+        let login = match self.listed(object) {
+            // The run may have seen the object of another account, and the listed one still exists.
+            Some(entry) if self.doubts_new_logins() && self.has_other_login_than(&entry) => {
+                entry.login
+            }
+            _ => self.login(|_| true),
+        };
+        let entry = ApiObjectEntry { status, deletes, resource, login };
         if self.run.mode == RunMode::Apply && self.run.api_objects.set(object, &entry) {
             self.run.journal().list(&self.run.owner, object.clone(), entry)?;
         }

@@ -203,6 +203,25 @@ impl ResourceTurn<'_> {
         self.selectors().stable_id.is_none() && self.has_new_login()
     }
 
+    /// Returns true if `ensure = "absent"` has found an object that may belong to another account. Its deletion would
+    /// make the node forget the object of the earlier account.
+    pub(super) fn may_delete_for_other_account(
+        &self,
+        result: &Result<CheckResult, AttemptError>,
+    ) -> bool {
+        matches!(result, Ok(CheckResult::NeedsApply(_)))
+            && self.is_absent()
+            && !self.resolved.is_removal()
+            && self.doubts_new_logins()
+            && ((self.has_recorded_identity() && self.has_new_login())
+                || self.is_listed_with_other_login())
+    }
+
+    /// Returns true if neither an id nor an adoption says that new credentials belong to the same account.
+    pub(super) fn doubts_new_logins(&self) -> bool {
+        self.selectors().stable_id.is_none() && !self.resolved.resource().adopts
+    }
+
     fn has_new_login(&self) -> bool {
         let Some(recorded) = self.recorded() else { return false };
         let last = self.recorded_desired_state(recorded).json();

@@ -492,6 +492,12 @@ impl<'a> ResourceTurn<'a> {
             return Ok(self.refusal(message.to_owned(), hint).into());
         }
 
+        if self.may_delete_for_other_account(&result) {
+            let message = "the credentials have changed since the object was recorded, and may find the object of another account";
+            let hint = "use the earlier credentials; if both belong to one account, add `meta { adopt = true }`";
+            return Ok(self.refusal(message.to_owned(), hint).into());
+        }
+
         if matches!(object, RecordedObject::Gone) && result.is_ok() {
             self.list_recorded_as_deleted()?;
         }
