@@ -293,7 +293,7 @@ fn three_servers_lose_no_request_and_report_each_fault_once() {
         for (command, text) in [(fault, "has a problem"), (repair, "works again")] {
             switch.shell(": > /root/received");
             machine.shell(&format!(
-                "{command}; sleep 10; for round in 1 2 3 4 5; do systemctl start alerts-watch; done"
+                "{command}; sleep 10; systemctl reset-failed alerts-watch; for round in 1 2 3 4 5; do systemctl start alerts-watch; done"
             ));
             let received = switch.read("/root/received");
             assert!(
@@ -302,6 +302,13 @@ fn three_servers_lose_no_request_and_report_each_fault_once() {
             );
         }
     }
+
+    // A server leaves in the order of the page.
+    switch.shell("rm /root/answers; systemd-run -u visitors python3 /root/visitors.py");
+    run("sed -i '/^host .app2/,/^}/d' hosts.hcl; runtime apply --on 'proxy&production' --yes");
+    run("runtime apply --on production --yes");
+    app2.shell("docker rm -f shop; sleep 3");
+    assert_eq!(switch.shell(&failed.replace("1000", "100")), "");
 }
 
 #[test]
