@@ -293,11 +293,13 @@ impl RecoveryFixture {
 }
 
 /// Files in a state directory while no run is active.
-const KNOWN: [&str; 10] = [
+const KNOWN: [&str; 12] = [
     "undo",
     "lock",
     "secret-files",
     "secret-files.new",
+    "secret-places",
+    "secret-places.new",
     "sensitive-values",
     "sensitive-values.new",
     "state.db",

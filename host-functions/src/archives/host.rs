@@ -107,9 +107,7 @@ impl HostContext {
         let top = top.strip_suffix(b"/").unwrap_or(&top);
         let protected = members.find_map(|name| {
             let path = [top, b"/", name.as_bytes()].concat();
-            self.node()
-                .protected()
-                .find_path(&path, host_base::tree::protected::ObjectImpact::InPlace)
+            self.protected().find_path(&path, host_base::tree::protected::ObjectImpact::InPlace)
         });
         protected.map_or(Ok(()), |what| {
             Err(self.deny(request, host_access::DenialRule::Protected { what }))

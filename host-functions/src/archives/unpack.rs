@@ -191,7 +191,7 @@ impl HostContext {
         member: &ListedMember,
         archive: &Archive,
     ) -> Result<(), HostCallError> {
-        if let Some(what) = self.node().protected().find_path(path, ObjectImpact::InPlace) {
+        if let Some(what) = self.protected().find_path(path, ObjectImpact::InPlace) {
             return Err(self.deny(request, DenialRule::Protected { what }));
         }
         match member {

@@ -206,7 +206,7 @@ impl HostContext {
         {
             "it leads to the kernel or to an engine".to_owned()
         } else if self.may_hold_denied_path(target.path())
-            || self.node().protected().find_path(target.path(), ObjectImpact::Displace).is_some()
+            || self.protected().find_path(target.path(), ObjectImpact::Displace).is_some()
         {
             "it holds a denied or protected path".to_owned()
         } else {

@@ -143,7 +143,7 @@ impl HostContext {
         request: &AccessRequest,
         real_path: &[u8],
     ) -> Result<(), HostCallError> {
-        if let Some(what) = self.node().protected().find_path(real_path, object_impact(request)) {
+        if let Some(what) = self.protected().find_path(real_path, object_impact(request)) {
             return Err(self.deny(request, DenialRule::Protected { what }));
         }
         if !self.may_read_secret(real_path)
@@ -168,7 +168,7 @@ impl HostContext {
         request: &AccessRequest,
         resolved: &ResolvedPath,
     ) -> Result<(), HostCallError> {
-        let protected = self.node().protected();
+        let protected = self.protected();
         let parent = resolved.parent.as_fd();
         let failed = |errno| resolved.failed("accessing the parent directories of", errno);
         if let Some(what) = protected.find_parent(parent).map_err(failed)? {
@@ -259,7 +259,7 @@ impl HostContext {
         stat: &Stat,
     ) -> Result<(), HostCallError> {
         let touch = object_impact(request);
-        if let Some(what) = self.node().protected().find_object(FileIdentity::of(stat), touch) {
+        if let Some(what) = self.protected().find_object(FileIdentity::of(stat), touch) {
             return Err(self.deny(request, DenialRule::Protected { what }));
         }
         match self.denied_objects().named.get(&FileIdentity::of(stat)).cloned() {

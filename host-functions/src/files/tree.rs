@@ -199,7 +199,7 @@ fn visit(
         Err(errno) => return Err(resolved.failed("accessing an object beneath", errno)),
     };
     if let Some(what) =
-        context.node().protected().find_object(FileIdentity::of(&stat), ObjectImpact::Displace)
+        context.protected().find_object(FileIdentity::of(&stat), ObjectImpact::Displace)
     {
         return Err(context.deny(request, DenialRule::Protected { what }));
     }

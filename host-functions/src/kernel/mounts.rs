@@ -77,7 +77,7 @@ impl HostContext {
         request: &AccessRequest,
         path: &[u8],
     ) -> Result<(), HostCallError> {
-        if let Some(what) = self.node().protected().find_path(path, ObjectImpact::Displace) {
+        if let Some(what) = self.protected().find_path(path, ObjectImpact::Displace) {
             return Err(self.deny(request, DenialRule::Protected { what }));
         }
         let denied = self

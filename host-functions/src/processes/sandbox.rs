@@ -233,13 +233,22 @@ impl HostContext {
         patterns
     }
 
+    /// Returns the files of `runtime` and of its commands that the programs of this module cannot see.
+    pub(super) fn hidden_own_files(&self) -> impl Iterator<Item = &PathBuf> {
+        let is_foreign = !self.permissions().grant.builtin;
+        self.node().sandboxes().hidden.get().into_iter().flat_map(move |hidden| {
+            let from_foreign = if is_foreign { hidden.from_foreign.as_slice() } else { &[] };
+            hidden.from_all.iter().chain(from_foreign)
+        })
+    }
+
     /// Returns the paths that no program in a sandbox can read: the program's own files, and everything that policy
     /// denies.
     ///
     /// # Errors
     /// If policy denies files in any directory. They cannot be hidden without hiding the program.
     fn hidden_paths(&self) -> Result<Vec<OsString>, HostCallError> {
-        let mut hidden: Vec<_> = self.node().hidden().iter().map(OsString::from).collect();
+        let mut hidden: Vec<_> = self.hidden_own_files().map(OsString::from).collect();
         for pattern in &self.permissions().grant.files.deny {
             let found = expand_pattern(self.node().root(), pattern);
             if found.iter().any(|path| path == b"/") {
@@ -428,10 +437,15 @@ fn expand_pattern(root: &Root, pattern: &PathPattern) -> Vec<Vec<u8>> {
     })
 }
 
+struct HiddenPaths {
+    from_all: Vec<PathBuf>,
+    from_foreign: Vec<PathBuf>,
+}
+
 /// State that all sandboxes of a run share.
 #[derive(Default)]
 struct Sandboxes {
-    hidden: OnceLock<Vec<PathBuf>>,
+    hidden: OnceLock<HiddenPaths>,
     missing_feature: OnceLock<String>,
     /// Result of the last search for private files among the programs of the system.
     private_system_paths: Mutex<Option<Vec<Vec<u8>>>>,
@@ -446,14 +460,10 @@ impl Node {
         &self.sandboxes().private_system_paths
     }
 
-    /// Hides these paths of the node from programs that only read. Only the first call has an
-    /// effect.
-    pub fn hide(&self, paths: Vec<PathBuf>) {
-        let _ = self.sandboxes().hidden.set(paths);
-    }
-
-    pub(crate) fn hidden(&self) -> &[PathBuf] {
-        self.sandboxes().hidden.get().map(Vec::as_slice).unwrap_or_default()
+    /// Hides paths of the node from all programs in a sandbox, and more paths from those of modules that are not built in.
+    /// Only the first call has an effect.
+    pub fn hide(&self, from_all: Vec<PathBuf>, from_foreign: Vec<PathBuf>) {
+        let _ = self.sandboxes().hidden.set(HiddenPaths { from_all, from_foreign });
     }
 
     pub(crate) fn note_weak_sandbox(&self, missing_feature: &str) {

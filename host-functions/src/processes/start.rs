@@ -274,7 +274,7 @@ impl HostContext {
         } else {
             ProcessIsolation::Free
         };
-        let hidden = self.node().hidden().iter().filter(|_| command.writes.is_some());
+        let hidden = self.hidden_own_files().filter(|_| command.writes.is_some());
         Ok(RecordedCommand {
             shown: command.display_line(),
             has_secret: command.withholds_output(),

@@ -16,6 +16,7 @@ use host_base::error::{HostCallError, check_deadline};
 use host_base::files::resolved_path::CheckedDirectory;
 use host_base::native::ControlGroup;
 use host_base::rehearsal;
+use host_base::tree::protected::ProtectedObjects;
 use host_base::tree::staging::StagingName;
 use tracing::Span;
 use wasmtime::component::{ResourceTable, ResourceTableError};
@@ -342,6 +343,11 @@ impl HostContext {
     /// Returns the permissions of the attempt.
     pub fn permissions(&self) -> &Permissions {
         &self.permissions
+    }
+
+    /// Returns the objects that no policy can grant to the module.
+    pub(crate) fn protected(&self) -> &ProtectedObjects {
+        self.node.protected(&self.permissions.grant)
     }
 
     /// Returns the objects that policy denies to the module, as they are at the first call.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use host_access::{AuditTrail, join, split};
+use host_access::{AuditTrail, Grant, join, split};
 use host_base::container::{self, WithoutSandbox};
 use host_base::error::HostCallError;
 use host_base::interrupt::Interrupt;
@@ -29,6 +29,8 @@ pub struct Node {
     root: Arc<Root>,
     facts: Arc<Facts>,
     protected: ProtectedObjects,
+    /// Includes all objects of `protected`.
+    protected_from_foreign: Option<ProtectedObjects>,
     registry: HolderRegistry,
     path_claims: OnceLock<Arc<dyn PathClaims>>,
     claims_of_others: OnceLock<Box<dyn ClaimsOfOthers>>,
@@ -133,6 +135,7 @@ impl Node {
             root,
             facts,
             protected: protected_objects,
+            protected_from_foreign: None,
             registry: HolderRegistry::default(),
             path_claims: OnceLock::new(),
             claims_of_others: OnceLock::new(),
@@ -157,9 +160,17 @@ impl Node {
     /// # Errors
     /// Fails if the object cannot be read. A missing object is not an error.
     pub fn protect(&self, path: &Path) -> Result<(), OpenNodeError> {
-        self.protected
-            .add(path)
-            .map_err(|source| OpenNodeError::Protect { path: path.to_owned(), source })
+        let mut all = [&self.protected].into_iter().chain(&self.protected_from_foreign);
+        all.try_for_each(|protected| add_protected(protected, path))
+    }
+
+    /// Protects the objects at `paths`, and everything beneath them, from modules that are not built in.
+    ///
+    /// # Errors
+    /// Fails if an object cannot be read. A missing object is not an error.
+    pub fn protect_from_foreign(&mut self, paths: &[PathBuf]) -> Result<(), OpenNodeError> {
+        let protected = self.protected_from_foreign.get_or_insert_with(|| self.protected.clone());
+        paths.iter().try_for_each(|path| add_protected(protected, path))
     }
 
     /// Collects the hidden output of programs in `revealed`.
@@ -310,11 +321,19 @@ impl Node {
         &self.runner
     }
 
-    pub(crate) fn protected(&self) -> &ProtectedObjects {
-        &self.protected
+    /// Returns the objects that a module with `grant` cannot access.
+    pub(crate) fn protected(&self, grant: &Grant) -> &ProtectedObjects {
+        match &self.protected_from_foreign {
+            Some(protected) if !grant.builtin => protected,
+            _ => &self.protected,
+        }
     }
 
     pub(crate) fn registry(&self) -> &HolderRegistry {
         &self.registry
     }
+}
+
+fn add_protected(protected: &ProtectedObjects, path: &Path) -> Result<(), OpenNodeError> {
+    protected.add(path).map_err(|source| OpenNodeError::Protect { path: path.to_owned(), source })
 }

@@ -32,7 +32,7 @@ impl wit::Host for HostContext {
             Ok(())
         };
         let places = node.key_places();
-        let protected = node.protected();
+        let protected = self.protected();
         let survey = Survey {
             tools: crate::packages::host::tools(node, self.deadline()),
             accounts: node.accounts(),

@@ -48,7 +48,7 @@ pub struct ProtectedObjects {
     inner: RwLock<Inner>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 struct Inner {
     /// Protected objects, with their names for messages.
     objects: HashMap<FileIdentity, String>,
@@ -205,6 +205,13 @@ impl ProtectedObjects {
     /// `object`, also checks for protected objects inside it.
     pub fn find_object(&self, object: FileIdentity, touch: ObjectImpact) -> Option<String> {
         self.inner.read().unwrap_or_else(PoisonError::into_inner).describe_object(object, touch)
+    }
+}
+
+impl Clone for ProtectedObjects {
+    fn clone(&self) -> Self {
+        let inner = self.inner.read().unwrap_or_else(PoisonError::into_inner).clone();
+        Self { root: self.root, root_path: self.root_path.clone(), inner: RwLock::new(inner) }
     }
 }
 

@@ -8,12 +8,11 @@ use host_base::error::HostCallError;
 use host_base::native::Runner;
 use host_functions::Node;
 use host_functions::files;
-use runtime_bundle::{Bundle, BundleFile};
+use runtime_bundle::Bundle;
 use runtime_engine::Engine;
 use runtime_model::ids::OwnerName;
 use runtime_model::report::RunMode;
 use runtime_policy::Policy;
-use runtime_state::undo_logs::{read_json, write_json};
 use runtime_state::{StateLocation, secret_files, untrusted_links};
 
 use crate::admission::{self, AdmittedBundle};
@@ -21,10 +20,7 @@ use crate::cache_files::CacheFile;
 use crate::error::NodeError;
 use crate::foreign_modules::ForeignModules;
 use crate::request::NodeRequest;
-use crate::secrets::{SECRETS_PATH, sensitive_values};
-
-/// File of the state that lists where the secrets of earlier applies are.
-const SECRET_PLACES_FILE: &str = "access/secret-directories";
+use crate::secrets::{places, sensitive_values};
 
 /// Default places of policy, settings of the agent, secrets, facts, state and compiled code, below a root.
 const DEFAULT_RUNTIME_PATHS: [&str; 6] = [
@@ -80,19 +76,17 @@ impl RunContext {
         // A later run on the root itself uses these, whatever the options of this run name.
         let usual: Vec<PathBuf> =
             DEFAULT_RUNTIME_PATHS.iter().map(|place| request.root.join(place)).collect();
-        // An undo runs modules too, and has no `--secrets-dir`, `--var-file` or bundle.
-        let has_catalog = request.bundle.is_some() || request.manifest.is_some();
-        let earlier = if has_catalog { Vec::new() } else { secret_places(request) };
+        let earlier = places::of_earlier_applies(request)?;
 
         // No resource can access these paths. The bundle is among them because it can contain
         // secrets.
         let own = [request.program.as_deref(), request.policy.as_deref(), request.cache.as_deref()];
-        let inputs = private_inputs(request);
+        let inputs = places::private_inputs(request);
         let own = own
             .into_iter()
             .chain(inputs.iter().map(|path| Some(path.as_path())))
             .chain([Some(request.state_dir.as_path()), Some(request.secrets_dir.as_path())]);
-        let others = usual.iter().chain(&earlier).map(PathBuf::as_path);
+        let others = usual.iter().chain(&earlier.hidden_from_all).map(PathBuf::as_path);
         let protected: Vec<&Path> = own.flatten().chain(others).collect();
 
         let runner = Runner::this_program()
@@ -103,7 +97,8 @@ impl RunContext {
             (RunMode::Apply, Some(_)) => WithoutSandbox::IfGranted,
             (RunMode::Apply, None) => WithoutSandbox::Always,
         };
-        let node = Node::open_with(&request.root, &protected, runner)?;
+        let mut node = Node::open_with(&request.root, &protected, runner)?;
+        node.protect_from_foreign(&earlier.hidden_from_foreign)?;
         let node = node.revealing(request.revealed.clone()).allowing(without_sandbox);
 
         // Programs of manifests may run this program, but read none of its files.
@@ -111,10 +106,11 @@ impl RunContext {
         let hidden = protected.iter().filter(|path| Some(**path) != readable);
         let root = real_path(&request.root);
         node.hide(
-            hidden
-                .filter_map(|path| {
-                    Some(Path::new("/").join(real_path(path).strip_prefix(&root).ok()?))
-                })
+            hidden.filter_map(|path| path_on_node(&root, path)).collect(),
+            earlier
+                .hidden_from_foreign
+                .iter()
+                .filter_map(|path| path_on_node(&root, path))
                 .collect(),
         );
 
@@ -137,54 +133,14 @@ impl RunContext {
     }
 }
 
-/// Returns the files of this command that may contain secrets.
-fn private_inputs(request: &NodeRequest) -> Vec<PathBuf> {
-    let bundle = request.bundle.as_ref().and_then(BundleFile::path).map(Path::to_owned);
-    let of_manifest = request.manifest.iter().flat_map(|manifest| manifest.private_files());
-    bundle.into_iter().chain(of_manifest.filter(|path| is_file(path))).collect()
-}
-
-/// Returns the places of the secrets of earlier applies that may still exist.
-fn secret_places(request: &NodeRequest) -> Vec<PathBuf> {
-    let mut places: Vec<PathBuf> =
-        read_json(&request.state_dir.join(SECRET_PLACES_FILE)).unwrap_or_default();
-    places.retain(|path| !matches!(rustix::fs::stat(path), Err(rustix::io::Errno::NOENT)));
-    places
-}
-
-/// Stores where the secrets of this apply are, so that its undo hides them too. The caller must hold the lock of the state.
-pub(crate) fn remember_secret_places(
-    request: &NodeRequest,
-    has_foreign_module: bool,
-) -> Result<(), NodeError> {
-    // Another manifest may manage such a file, and its undo can then no longer restore the file.
-    let mut places = if has_foreign_module { private_inputs(request) } else { Vec::new() };
-    places.retain(|path| is_file(path) && !path.starts_with(&request.state_dir));
-    places.push(request.secrets_dir.clone());
-
-    let mut known = secret_places(request);
-    let count = known.len();
-    for place in places.iter().map(|path| real_path(path)) {
-        let is_new = place != Path::new(SECRETS_PATH) && !known.contains(&place);
-        if is_new && place.to_str().is_some() && rustix::fs::stat(&place).is_ok() {
-            known.push(place);
-        }
-    }
-    if known.len() > count {
-        write_json(&request.state_dir.join(SECRET_PLACES_FILE), &known)?;
-    }
-    Ok(())
-}
-
-/// Returns false for a pipe such as `/dev/stdin`, which needs no protection.
-fn is_file(path: &Path) -> bool {
-    rustix::fs::stat(path)
-        .is_ok_and(|stat| rustix::fs::FileType::from_raw_mode(stat.st_mode).is_file())
+/// Returns the path of an object as the node sees it. `None` if the object is outside of `root`.
+fn path_on_node(root: &Path, path: &Path) -> Option<PathBuf> {
+    Some(Path::new("/").join(real_path(path).strip_prefix(root).ok()?))
 }
 
 /// Returns the absolute path, without symbolic links if the object exists.
 #[expect(clippy::disallowed_methods, reason = "resolves the program's own paths")]
-fn real_path(path: &Path) -> PathBuf {
+pub(crate) fn real_path(path: &Path) -> PathBuf {
     std::fs::canonicalize(path)
         .or_else(|_| std::path::absolute(path))
         .unwrap_or_else(|_| path.to_owned())

@@ -34,7 +34,7 @@ fn undo_step_of_module_sees_no_secrets_of_its_run() {
 }
 
 #[test]
-fn undo_hides_secrets_of_its_run_from_check() {
+fn later_commands_hide_secrets_of_apply_from_check() {
     let observe = |name| Action::Call {
         phase: "check",
         function: "files#[method]object.observe".to_owned(),
@@ -48,12 +48,14 @@ fn undo_hides_secrets_of_its_run_from_check() {
     let options = "--secrets-dir /data/0/shared/secrets --var-file /data/0/shared/vars.hcl";
     let _ = world.apply(&case.manifest(0), options).success();
 
-    let undo =
-        world.machine.run(&["sh", "-c", "RUNTIME_LOG=text runtime undo --owner site --dry-run"]);
+    for command in ["undo --owner site --dry-run", "apply /root/site/site.hcl --full"] {
+        let later =
+            world.machine.run(&["sh", "-c", &format!("RUNTIME_LOG=text runtime {command}")]);
 
-    assert_contains(&undo, "object.observe succeeded");
-    assert_contains(&undo, "no policy can allow this call for `/data/0/shared/secrets`");
-    assert_contains(&undo, "no policy can allow this call for `/data/0/shared/vars.hcl`");
+        assert_contains(&later, "object.observe succeeded");
+        assert_contains(&later, "no policy can allow this call for `/data/0/shared/secrets`");
+        assert_contains(&later, "no policy can allow this call for `/data/0/shared/vars.hcl`");
+    }
 }
 
 #[test]

@@ -27,7 +27,7 @@ use crate::request::NodeRequest;
 use crate::resolve::{ResolvedCatalog, RunSecrets, resolve};
 use crate::revocations::Revocations;
 use crate::run::Work as _;
-use crate::secrets::sensitive_values;
+use crate::secrets::{places, sensitive_values};
 use crate::time::now_unix_ms;
 use crate::{migration, removals, undo};
 
@@ -329,7 +329,8 @@ impl Convergence<'_> {
 
         context.persist_marks(&request.state_dir)?;
         let has_foreign_module = self.admitted.modules.values().any(|module| !module.grant.builtin);
-        crate::context::remember_secret_places(request, has_foreign_module)?;
+        let has_secrets = !context.node.known_secrets().is_empty();
+        places::store(request, has_foreign_module || has_secrets)?;
         sensitive_values::store(request, &context.node)?;
 
         store.move_records(run, self.owner(), &joined.renamed)?;

@@ -6,6 +6,7 @@
 
 mod error;
 pub(crate) mod generated;
+pub(crate) mod places;
 pub(crate) mod sensitive_values;
 
 use std::collections::BTreeMap;
