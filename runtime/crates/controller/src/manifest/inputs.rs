@@ -303,6 +303,14 @@ fn unknown_variable_error(
     origin: &str,
     input: &VariableInput,
 ) -> Diagnostic {
+    // A typo such as `{token:VALUE}` in YAML makes a secret a part of the name.
+    if name.contains(|c: char| !c.is_alphanumeric() && !"_-".contains(c)) {
+        let summary =
+            format!("{origin} sets a variable whose name has a character that no name can have");
+        let hint = "check the separator between each name and its value";
+        return Diagnostic::general(summary).hint(hint.to_owned());
+    }
+
     let summary = format!("unknown variable `{name}` in {origin}");
     let message = match input {
         VariableInput::Value { span: Some(span), .. } => Diagnostic::error(span, summary),
