@@ -65,7 +65,7 @@ pub struct ApiObjectEntry {
     pub deletes: bool,
     /// The last resource that has declared the object.
     pub resource: ResourceId,
-    /// The settings of that resource, and the fingerprints of its secrets. Other credentials may not see the object.
+    /// The settings of that resource, and the fingerprints of its credentials. Other credentials may not see the object.
     pub login: BTreeSet<String>,
 }
 

@@ -409,7 +409,7 @@ scenario() {
     for next in 'b b one 3001' 'a c one 3001'; do
         begin; site 'a a one 3001'; exits 0 apply
         site "$next"; sed -i s/token-3001/token-stranger/ site.hcl; apply && exit 1
-        site "$next"; apply || true; exits 0 apply; [ ! -e 3001/a ]
+        site "$next"; apply || true; apply || true; [ ! -e 3001/a ]
     done
 
     : The shared block deletes its last object, although the other resources have their own blocks.
@@ -471,26 +471,34 @@ scenario() {
     site; (set +x; for run in $(seq 101); do apply > out; done)
     exits 3 undo; holds a 'one -'
 
-    : Without a stable id, new credentials delete and replace nothing until an adoption.
+    : New credentials that find the recorded id need nothing more.
+    rotated() { site "$@"; sed -i "s/token-3001/token-${login-second}/" site.hcl; }
+    adopting() { sed -i 's/^text.*/&\nmeta { adopt = true }/' site.hcl; }
+    begin; site 'a a one 3001'; exits 0 apply
+    rotated 'a b two 3001'; exits 0 apply; [ ! -e 3001/a ]; holds b 'two -'
+
+    : No adoption lets new credentials change an object with another id.
+    echo 90 precious - > 3001/b; login=third rotated 'a b two 3001'; adopting
+    exits 1 apply; says 'credentials have changed'; holds b 'precious -'
+    eval "$(grep -o 'runtime disown [^`]*' out) --state-dir state"; exits 0 apply; holds b 'two -'
+
+    : Without a stable id, new credentials do nothing until an adoption, however often they are tried.
     cp without_id.wasm object.wasm
-    rotated() { site "$@"; sed -i s/token-3001/token-second/ site.hcl; }
-    for next in 'k k one 3001' 'a b one 3001'; do
-        begin; site 'a a one 3001'; suggest; exits 0 apply
+    begin; site 'a a one 3001'; suggest; exits 0 apply
+    for next in 'a a one 3001' 'a a two 3001' 'a b one 3001' 'z a two 3001' 'k k one 3001'; do
         rotated "$next"; apply && exit 1; holds a 'one -'
-        rotated 'a a one 3001'; sed -i 's/^text.*/&\nmeta { adopt = true }/' site.hcl; exits 0 apply
-        rotated "$next"; exits 0 apply; [ ! -e 3001/a ]
     done
-    begin; site 'a a one 3001'; exits 0 apply
-    rotated 'a a one 3001'; exits 0 apply
-    rotated 'k k one 3001'; exits 3 apply; holds a 'one -'
+    absent s/token-3001/token-second/; exits 1 apply; holds a 'one -'
+    begin; echo 90 one - > 3001/a; site 'a a one 3001'; exits 0 apply
+    rotated 'a a one 3001'; exits 1 apply; says 'adopt = true'
+    absent s/token-3001/token-second/; exits 1 apply; holds a 'one -'
 
-    : Nor does an absent resource delete, also after a run that has found an equal object with those credentials.
-    absent s/token-3001/token-second/; exits 1 apply; says 'object of another account'; holds a 'one -'
-    begin; site 'a a one 3001'; exits 0 apply
-    absent s/token-3001/token-second/; exits 1 apply; says 'object of another account'; holds a 'one -'
-    absent 's/token-3001/token-second/; s/"absent"/&\nmeta { adopt = true }/'; exits 0 apply; [ ! -e 3001/a ]
+    : An adoption vouches only for the credentials of its first run.
+    rotated 'a a one 3001'; adopting; exits 0 apply
+    login=third rotated 'a a two 3001'; adopting; exits 1 apply; says 'runtime disown'; holds a 'one -'
+    rotated 'a b one 3001'; exits 0 apply; [ ! -e 3001/a ]
 
-    : The same holds for a replacement in a manifest that keeps what it no longer declares.
+    : A replacement stops too in a manifest that keeps what it no longer declares.
     begin; site 'a a one 3001'; sed -i /^removed/d site.hcl; exits 0 apply
     rotated 'a b one 3001'; sed -i /^removed/d site.hcl; exits 1 apply; holds a 'one -'
     cp first.wasm object.wasm
@@ -514,6 +522,10 @@ scenario() {
     site 'a a one 3001' 'renamed b one 3001'; with_password; exits 0 apply
     sed -i s/one/edited/ 3001/a
     site 'renamed b one 3001'; exits 3 apply; says 'changed it since the last run (text)'; holds a 'edited -'
+
+    : The password of an object does not pass for its earlier credentials.
+    begin; site 'a a one 3001'; with_password; sed -i s/hunter2/token-stranger/ site.hcl; exits 0 apply
+    absent s/token-3001/token-stranger/; exits 1 apply; says 'credentials have changed'
 
     : An undo vouches for no password that a later run has replaced under another address.
     begin; site 'a a one 3001'; with_password; exits 0 apply

@@ -678,13 +678,18 @@ pub(crate) fn stuck_ending(
     )
 }
 
-/// Adds the command that keeps the object to `why`. The object of a command has no claim, so its resource stands for it.
+/// Adds the command that keeps the object to `why`.
 pub(crate) fn stuck_unless_disowned(
     id: &ResourceId,
     why: &str,
     owner: &OwnerName,
     claim: Option<&Claim>,
 ) -> Ending {
+    Ending::Stuck(format!("{why}, or keep it with `{}`", disown_command(id, owner, claim)))
+}
+
+/// Returns the command that gives up an object. The object of a command has no claim, so its resource stands for it.
+pub(crate) fn disown_command(id: &ResourceId, owner: &OwnerName, claim: Option<&Claim>) -> String {
     let mut word = match claim {
         Some(claim) => format!("{}:{}", claim.domain, claim.key),
         None => format!("{RESOURCE_DOMAIN}:{id}"),
@@ -692,7 +697,7 @@ pub(crate) fn stuck_unless_disowned(
     if word.contains(|c: char| !c.is_alphanumeric() && !"/:._-@+,=".contains(c)) {
         word = format!("'{}'", word.replace('\'', r"'\''"));
     }
-    Ending::Stuck(format!("{why}, or keep it with `runtime disown {owner} {word}`"))
+    format!("runtime disown {owner} {word}")
 }
 
 fn left_in_place_note(id: &ResourceId, why: &str) -> Note {

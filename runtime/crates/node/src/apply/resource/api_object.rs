@@ -1,14 +1,8 @@
 //! Updates the [list of API objects](crate::api_objects) before and after the change of a resource.
 
-use std::collections::BTreeSet;
-
-use runtime_model::description::CONFIGURATION_BLOCK;
-use runtime_model::ids::SecretSlot;
 use runtime_model::report::{Action, RunMode};
-use runtime_model::secret::has_slot;
 use runtime_state::journal::{JournalError, Removal};
 use runtime_state::{ApiObjectEntry, ApiObjectId, ApiObjectStatus};
-use serde_json::Value as Json;
 
 use super::ResourceTurn;
 use crate::api_objects::object_of;
@@ -112,42 +106,7 @@ impl ResourceTurn<'_> {
         }
     }
 
-    /// Returns true if the resource has other credentials than the run that may have created its object.
-    pub(super) fn is_listed_with_other_login(&self) -> bool {
-        let entry = object_of(self.resolved).and_then(|object| self.listed(&object));
-        entry.is_some_and(|entry| self.has_other_login_than(&entry))
-    }
-
-    fn has_other_login_than(&self, entry: &ApiObjectEntry) -> bool {
-        // A type with a constant `origin` may have its token among the attributes of the object.
-        let has_shared_login = self.resolved.secrets.iter().any(is_configuration_slot);
-        let login = self.login(|slot| !has_shared_login || is_configuration_slot(slot));
-        !self.resolved.is_removal() && !login.is_subset(&entry.login)
-    }
-
-    /// Returns the settings of the resource, and the fingerprints of those of its secrets that `counts` selects.
-    fn login(&self, counts: impl Fn(&SecretSlot) -> bool) -> BTreeSet<String> {
-        let settings = self.plain_settings(&self.resolved.desired.json());
-        let slots = self.resolved.secrets.iter().filter(|slot| counts(slot));
-        settings
-            .into_iter()
-            .chain(slots.filter_map(|slot| self.run.fingerprints.of_value(slot)))
-            .collect()
-    }
-
-    /// Returns `NAME=VALUE` for each setting of `state` that is no secret. One that is omitted has the value null.
-    pub(super) fn plain_settings(&self, state: &Json) -> BTreeSet<String> {
-        let described =
-            self.resolved.module().description().attributes_of(Some(CONFIGURATION_BLOCK));
-        described
-            .iter()
-            .map(|setting| (&setting.name, &state[CONFIGURATION_BLOCK][&setting.name]))
-            .filter(|(_, value)| !has_slot(value))
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect()
-    }
-
-    fn listed(&self, object: &ApiObjectId) -> Option<ApiObjectEntry> {
+    pub(super) fn listed(&self, object: &ApiObjectId) -> Option<ApiObjectEntry> {
         self.run.api_objects.get(object).filter(ApiObjectEntry::may_exist)
     }
 
@@ -158,14 +117,7 @@ impl ResourceTurn<'_> {
         deletes: bool,
     ) -> Result<(), JournalError> {
         let resource = self.resolved.id().clone();
-        let login = match self.listed(object) {
-            // The run may have seen the object of another account, and the listed one still exists.
-            Some(entry) if self.doubts_new_logins() && self.has_other_login_than(&entry) => {
-                entry.login
-            }
-            _ => self.login(|_| true),
-        };
-        let entry = ApiObjectEntry { status, deletes, resource, login };
+        let entry = ApiObjectEntry { status, deletes, resource, login: self.login() };
         if self.run.mode == RunMode::Apply && self.run.api_objects.set(object, &entry) {
             self.run.journal().list(&self.run.owner, object.clone(), entry)?;
         }

@@ -10,9 +10,8 @@ use runtime_engine::{
     PriorState, canonical_json,
 };
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::description::{ABSENT, Attribute, CONFIGURATION_BLOCK, Selectors};
+use runtime_model::description::{Attribute, CONFIGURATION_BLOCK, Selectors};
 use runtime_model::desired_state::DesiredState;
-use runtime_model::ids::SecretSlot;
 use runtime_model::report::{Action, ReportedPhase, RunMode};
 use runtime_state::journal::{JournalError, ResourceRecord};
 use serde_json::Value as Json;
@@ -170,82 +169,6 @@ impl ResourceTurn<'_> {
         let Ok(mut attempt) = self.attempt().await else { return false };
         let result = attempt.check(&self.resolved.desired, &LifecycleContext::default()).await;
         matches!(result, Ok(CheckResult::NeedsApply(needed)) if needed.action == Action::Create)
-    }
-
-    /// Returns true if the run misses the recorded object of an API with other credentials than the last run has had.
-    /// They may be those of another account, to which the server does not show the object.
-    pub(super) fn misses_object_with_new_login(
-        &self,
-        object: &RecordedObject,
-        result: &Result<CheckResult, AttemptError>,
-    ) -> bool {
-        let is_missed = match (object, result) {
-            (RecordedObject::Gone, Ok(_)) => true,
-            (RecordedObject::Unknown, Ok(CheckResult::InSync(_))) => {
-                self.is_absent() && (self.resolved.is_removal() || self.has_recorded_identity())
-            }
-            (RecordedObject::Unknown, Ok(CheckResult::NeedsApply(needed))) => {
-                needed.action == Action::Create && self.own_record().is_some()
-            }
-            _ => false,
-        };
-        let finds_nothing = match result {
-            Ok(CheckResult::InSync(_)) => self.is_absent(),
-            Ok(CheckResult::NeedsApply(needed)) => needed.action == Action::Create,
-            _ => false,
-        };
-        (is_missed && self.replaced.is_none() && self.has_new_login())
-            || (finds_nothing && self.is_listed_with_other_login())
-    }
-
-    /// Returns true if nothing shows that the object is the recorded one. Another account may have its own under that name.
-    pub(super) fn may_see_other_account(&self) -> bool {
-        self.selectors().stable_id.is_none() && self.has_new_login()
-    }
-
-    /// Returns true if `ensure = "absent"` has found an object that may belong to another account. Its deletion would
-    /// make the node forget the object of the earlier account.
-    pub(super) fn may_delete_for_other_account(
-        &self,
-        result: &Result<CheckResult, AttemptError>,
-    ) -> bool {
-        matches!(result, Ok(CheckResult::NeedsApply(_)))
-            && self.is_absent()
-            && !self.resolved.is_removal()
-            && self.doubts_new_logins()
-            && ((self.has_recorded_identity() && self.has_new_login())
-                || self.is_listed_with_other_login())
-    }
-
-    /// Returns true if neither an id nor an adoption says that new credentials belong to the same account.
-    pub(super) fn doubts_new_logins(&self) -> bool {
-        self.selectors().stable_id.is_none() && !self.resolved.resource().adopts
-    }
-
-    fn has_new_login(&self) -> bool {
-        let Some(recorded) = self.recorded() else { return false };
-        let last = self.recorded_desired_state(recorded).json();
-        if !self.resolved.admitted().is_for_api() || last["ensure"] == ABSENT {
-            return false;
-        }
-
-        // Version 0.3.0 has recorded the credentials only with `removed = "delete"`.
-        let knows_secrets = recorded.removal.deletes || !recorded.removal.secret_origins.is_empty();
-        // A type with a constant `origin` may have its token among the attributes of the object.
-        let slots = &self.resolved.secrets;
-        let has_shared_login = slots.iter().any(is_configuration_slot);
-        let is_new_secret = |slot: &SecretSlot| {
-            let value = self.run.fingerprints.of_value(slot);
-            let mut origins = recorded.removal.secret_origins.values();
-            self.run.fingerprints.secrets.slot(slot).is_some()
-                && origins.all(|origin| origin.fingerprint() != value.as_deref())
-        };
-        let mut logins =
-            slots.iter().filter(|slot| !has_shared_login || is_configuration_slot(slot));
-
-        let settings = self.plain_settings(&self.resolved.desired.json());
-        (knows_secrets && logins.any(is_new_secret))
-            || !settings.is_subset(&self.plain_settings(&last))
     }
 
     /// Returns true if a foreign module has seen an object under the recorded name, and its check has then found none.

@@ -10,6 +10,7 @@ mod change;
 mod decide;
 mod identity;
 mod irreversible;
+mod login;
 mod parts;
 mod pending;
 mod prerequisite;
@@ -486,16 +487,8 @@ impl<'a> ResourceTurn<'a> {
                 .into());
         }
 
-        if self.misses_object_with_new_login(&object, &result) {
-            let message = "the credentials have changed since the last run, and do not find the object of that run";
-            let hint = "use the earlier credentials; if the object is gone, give it up with `runtime disown`";
-            return Ok(self.refusal(message.to_owned(), hint).into());
-        }
-
-        if self.may_delete_for_other_account(&result) {
-            let message = "the credentials have changed since the object was recorded, and may find the object of another account";
-            let hint = "use the earlier credentials; if both belong to one account, add `meta { adopt = true }`";
-            return Ok(self.refusal(message.to_owned(), hint).into());
+        if let Some(verdict) = self.login_refusal(&object, &result) {
+            return Ok(verdict.into());
         }
 
         if matches!(object, RecordedObject::Gone) && result.is_ok() {

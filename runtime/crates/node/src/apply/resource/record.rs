@@ -82,9 +82,7 @@ impl ResourceTurn<'_> {
     /// Returns what a later run needs to delete the object.
     fn removal(&self, ending: &Ending) -> Removal {
         let was_created = |recorded: &ResourceRecord| {
-            recorded.removal.is_created
-                && self.names_object_of(recorded)
-                && !self.may_see_other_account()
+            recorded.removal.is_created && self.names_object_of(recorded)
         };
         let provenance = Provenance {
             adopts: self.resolved.resource().adopts && !self.is_absent(),
@@ -159,8 +157,9 @@ impl ResourceTurn<'_> {
                 self.run.subscriptions.subscribers(self.resolved.id()).into_iter().collect();
         }
 
-        // A replacement and `ensure = "absent"` delete too, so they must notice the credentials of another account.
+        // Each later run must notice the credentials of another account.
         let is_for_api = self.resolved.admitted().is_for_api();
+        removal.has_adopt = is_for_api && self.resolved.resource().adopts;
         if removal.deletes || is_for_api {
             let slots = self.resolved.secrets.iter();
             removal.secret_origins = slots
