@@ -208,7 +208,7 @@ scenario() {
     site 'a a one 3002' 'b b one 3001'; exits 3 apply; says 'under another name'
     sed -i 's/^text.*/&\nmeta { adopt = true }/' site.hcl; exits 3 apply
     exits 3 apply; holds a 'one -'
-    sed -i '0,/adopt = true/s//control { if = false }/' site.hcl; apply || true; holds a 'one -'
+    sed -i '0,/adopt = true/s//\ncontrol { if = false }\n/' site.hcl; apply || true; holds a 'one -'
 
     : No removal or undo deletes an object that another manifest declares under another name of its server.
     begin; site 'a a one 3001'; exits 0 apply
