@@ -126,6 +126,7 @@ scenario() {
     }
     holds() { [ "$(cut -d ' ' -f 2- "3001/$1")" = "$2" ]; }
     run_of() { tail -n 1 "$1" | python3 -c 'import json, sys; print(json.load(sys.stdin)["data"]["run"])'; }
+    follow_hint() { eval "$(grep -om 1 'runtime disown [^`]*' out) --state-dir state"; }
     kill_at() { echo "[ \$1 != $1 ] || { : > hook; pkill -9 -x runtime; }" > hook; }
 
     site 'a a one 3001' 'b b one 3002'
@@ -409,7 +410,7 @@ scenario() {
     for next in 'b b one 3001' 'a c one 3001'; do
         begin; site 'a a one 3001'; exits 0 apply
         site "$next"; sed -i s/token-3001/token-stranger/ site.hcl; apply && exit 1
-        site "$next"; apply || true; apply || true; [ ! -e 3001/a ]
+        site "$next"; apply > out 2>&1 || follow_hint; exits 0 apply; [ ! -e 3001/a ]
     done
 
     : The shared block deletes its last object, although the other resources have their own blocks.
@@ -480,7 +481,7 @@ scenario() {
     : No adoption lets new credentials change an object with another id.
     echo 90 precious - > 3001/b; login=third rotated 'a b two 3001'; adopting
     exits 1 apply; says 'credentials have changed'; holds b 'precious -'
-    eval "$(grep -o 'runtime disown [^`]*' out) --state-dir state"; exits 0 apply; holds b 'two -'
+    follow_hint; exits 0 apply; holds b 'two -'
 
     : Without a stable id, new credentials do nothing until an adoption, however often they are tried.
     cp without_id.wasm object.wasm
@@ -490,10 +491,17 @@ scenario() {
     done
     absent s/token-3001/token-second/; exits 1 apply; holds a 'one -'
     begin; echo 90 one - > 3001/a; site 'a a one 3001'; exits 0 apply
-    rotated 'a a one 3001'; exits 1 apply; says 'adopt = true'
+    rotated 'a a one 3001'; exits 1 apply; omits adopt
     absent s/token-3001/token-second/; exits 1 apply; holds a 'one -'
 
+    : An absent resource deletes nothing more with new credentials.
+    absent; exits 0 apply; echo 90 precious - > 3001/a
+    absent s/token-3001/token-second/; exits 1 apply; holds a 'precious -'
+    follow_hint; exits 0 apply; [ ! -e 3001/a ]
+
     : An adoption vouches only for the credentials of its first run.
+    begin; site 'a a one 3001'; exits 0 apply
+    rotated 'a a one 3001'; exits 1 apply; says 'adopt = true'
     rotated 'a a one 3001'; adopting; exits 0 apply
     login=third rotated 'a a two 3001'; adopting; exits 1 apply; says 'runtime disown'; holds a 'one -'
     rotated 'a b one 3001'; exits 0 apply; [ ! -e 3001/a ]

@@ -262,7 +262,8 @@ impl ResourceTurn<'_> {
     ) -> Result<(), JournalError> {
         // Anybody can create such an object at a server. With its id on record, later runs would change it.
         let is_for_api = self.resolved.admitted().is_for_api();
-        if is_for_api && self.selectors().stable_id.is_some() {
+        if is_for_api && (self.selectors().stable_id.is_some() || self.is_listed_with_other_login())
+        {
             return Ok(());
         }
 

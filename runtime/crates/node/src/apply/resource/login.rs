@@ -39,17 +39,24 @@ impl ResourceTurn<'_> {
         let is_unread_move = matches!(object, RecordedObject::Unknown)
             && self.recorded().is_some_and(|recorded| self.has_other_location(recorded));
         let has_same_id = matches!(object, RecordedObject::Same(_));
-        let doubts_record = self.has_new_login() && !has_same_id && !is_unread_move;
+        // The object of an absent record is gone, so only a further deletion could hit the wrong account.
+        let doubts_record = self.has_new_login()
+            && (!self.was_absent() || (finds_object && self.is_absent()))
+            && !has_same_id
+            && !is_unread_move;
         let doubts_list =
             self.is_listed_with_other_login() && !(has_same_id && self.own_record().is_some());
         if !doubts_record && !doubts_list {
             return None;
         }
 
+        // The hint must not make a run the owner of an object that was there before.
         let may_adopt = finds_object
             && self.recorded_id().is_none()
             && self.has_recorded_identity()
-            && self.recorded().is_some_and(|recorded| !recorded.removal.has_adopt);
+            && self
+                .recorded()
+                .is_some_and(|last| last.removal.is_created && !last.removal.has_adopt);
         if may_adopt && self.resolved.resource().adopts {
             return None;
         }
@@ -73,17 +80,22 @@ impl ResourceTurn<'_> {
 
     /// Returns true if no id could show that the object is the recorded one.
     pub(super) fn may_see_other_account(&self) -> bool {
-        self.selectors().stable_id.is_none() && self.has_new_login()
+        self.selectors().stable_id.is_none() && !self.was_absent() && self.has_new_login()
+    }
+
+    fn was_absent(&self) -> bool {
+        self.recorded().is_some_and(|recorded| {
+            self.recorded_desired_state(recorded).json()["ensure"] == ABSENT
+        })
     }
 
     fn has_new_login(&self) -> bool {
         let Some(recorded) = self.recorded() else { return false };
-        let last = self.recorded_desired_state(recorded).json();
-        if !self.resolved.admitted().is_for_api() || last["ensure"] == ABSENT {
+        if !self.resolved.admitted().is_for_api() {
             return false;
         }
 
-        let settings = self.plain_settings(&last);
+        let settings = self.plain_settings(&self.recorded_desired_state(recorded).json());
         let origins = &recorded.removal.secret_origins;
         // Version 0.3.0 has recorded the credentials only with `removed = "delete"`.
         if !recorded.removal.deletes && origins.is_empty() {
@@ -97,7 +109,7 @@ impl ResourceTurn<'_> {
     }
 
     /// Returns true if the resource has other credentials than the run that may have created its object.
-    fn is_listed_with_other_login(&self) -> bool {
+    pub(super) fn is_listed_with_other_login(&self) -> bool {
         let entry = object_of(self.resolved).and_then(|object| self.listed(&object));
         !self.resolved.is_removal()
             && entry.is_some_and(|entry| !self.login().is_subset(&entry.login))
