@@ -2,10 +2,11 @@
 
 use std::error::Error;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use runtime_bundle::Bundle;
-use runtime_controller::CompileRequest;
+use runtime_controller::{CompileRequest, LocalCompilation};
 use runtime_model::cache::CacheSource;
 use runtime_node::{ManifestCompiler, ModuleFilter, SharedEngine};
 
@@ -18,12 +19,19 @@ pub struct LocalManifest {
     request: CompileRequest,
     output: OutputOptions,
     compiled: OnceLock<Bundle>,
+    texts: OnceLock<Vec<PathBuf>>,
     cache_file: Mutex<Option<Vec<u8>>>,
 }
 
 impl LocalManifest {
     pub fn new(request: CompileRequest, output: OutputOptions) -> Self {
-        Self { request, output, compiled: OnceLock::new(), cache_file: Mutex::default() }
+        Self {
+            request,
+            output,
+            compiled: OnceLock::new(),
+            texts: OnceLock::new(),
+            cache_file: Mutex::default(),
+        }
     }
 }
 
@@ -49,14 +57,19 @@ impl ManifestCompiler for LocalManifest {
             ..self.request.clone()
         };
         let progress = Arc::new(DownloadBar::new(self.output));
-        let (compiled, cache_file) = signals::with_default_effect(|| {
+        let LocalCompilation { bundle, cache_file, texts } = signals::with_default_effect(|| {
             runtime_controller::compile_here(&request, cache, progress)
         })?;
         *self.cache_file.lock().unwrap_or_else(PoisonError::into_inner) = cache_file;
-        Ok(self.compiled.get_or_init(|| compiled).clone())
+        self.texts.get_or_init(|| texts);
+        Ok(self.compiled.get_or_init(|| bundle).clone())
     }
 
-    fn private_files(&self) -> Vec<std::path::PathBuf> {
+    fn texts(&self) -> Vec<PathBuf> {
+        self.texts.get().cloned().unwrap_or_default()
+    }
+
+    fn private_files(&self) -> Vec<PathBuf> {
         self.request.private_files()
     }
 

@@ -73,21 +73,31 @@ pub fn compile(
     request: &CompileRequest,
     progress: Arc<dyn DownloadProgress>,
 ) -> Result<CompileSummary, ControllerError> {
-    let (compiled, _) = preparation::compile_request(request, &|_| None, progress)?;
+    let compiled = preparation::compile_request(request, &|_| None, progress)?.contents;
     compiled.check_output(&request.output)?;
     let written = compiled.write(&request.output)?;
     Ok(compiled.summary(&written))
 }
 
-/// Compiles a manifest for a run on this machine. Also returns the new file of the cache, if it differs.
+/// Result of [`compile_here`].
+pub struct LocalCompilation {
+    pub bundle: Bundle,
+    /// The new file of the cache, if it differs.
+    pub cache_file: Option<Vec<u8>>,
+    /// The manifests, and the files that their expressions have read. Any of them may contain a secret.
+    pub texts: Vec<PathBuf>,
+}
+
+/// Compiles a manifest for a run on this machine.
 pub fn compile_here(
     request: &CompileRequest,
     cache: CacheSource<'_>,
     progress: Arc<dyn DownloadProgress>,
-) -> Result<(Bundle, Option<Vec<u8>>), ControllerError> {
-    let (compiled, cache) = preparation::compile_request(request, cache, progress)?;
-    let bundle = compiled.into_bundle(&request.scratch, cache.as_deref())?;
-    Ok((bundle, cache.and_then(|cache| cache.updated_file())))
+) -> Result<LocalCompilation, ControllerError> {
+    let preparation::Compilation { contents, cache, texts } =
+        preparation::compile_request(request, cache, progress)?;
+    let bundle = contents.into_bundle(&request.scratch, cache.as_deref())?;
+    Ok(LocalCompilation { bundle, cache_file: cache.and_then(|cache| cache.updated_file()), texts })
 }
 
 /// Compiles a manifest without writing a bundle.
@@ -98,7 +108,7 @@ pub fn validate(
     request: &CompileRequest,
     progress: Arc<dyn DownloadProgress>,
 ) -> Result<CompileSummary, ControllerError> {
-    let (compiled, _) = preparation::compile_request(request, &|_| None, progress)?;
+    let compiled = preparation::compile_request(request, &|_| None, progress)?.contents;
     let measured = compiled.measure()?;
     Ok(compiled.summary(&measured))
 }

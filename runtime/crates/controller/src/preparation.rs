@@ -552,12 +552,18 @@ impl Preparation {
     }
 }
 
-/// Also returns the cache of the manifest.
+pub(super) struct Compilation {
+    pub(super) contents: BundleContents,
+    pub(super) cache: Option<Arc<Cache>>,
+    /// The manifests, and the files that their expressions have read.
+    pub(super) texts: Vec<PathBuf>,
+}
+
 pub(super) fn compile_request(
     request: &CompileRequest,
     cache: CacheSource<'_>,
     progress: Arc<dyn DownloadProgress>,
-) -> Result<(BundleContents, Option<Arc<Cache>>), ControllerError> {
+) -> Result<Compilation, ControllerError> {
     // On one thread, each step reuses the memory that the step before has freed.
     on_large_stack(|| {
         let prepared = Preparation::new(request)?;
@@ -581,7 +587,9 @@ pub(super) fn compile_request(
         }
         let cache = cache(&prepared.manifest.name).map(Arc::new);
         let contents = prepared.pack(inputs, facts.as_ref(), &[], cache.as_ref(), progress)?;
-        Ok((contents, cache))
+        let texts =
+            prepared.files.texts_read().iter().chain([&request.manifest]).cloned().collect();
+        Ok(Compilation { contents, cache, texts })
     })
 }
 

@@ -21,6 +21,8 @@ pub(crate) struct RecordedFiles {
     /// Texts that replace those of the files.
     unsaved: UnsavedFiles,
     read: Mutex<BTreeSet<PathBuf>>,
+    /// Those of `read` that expressions can read, and the manifests. Any of them may contain a secret.
+    texts: Mutex<BTreeSet<PathBuf>>,
 }
 
 impl RecordedFiles {
@@ -32,12 +34,17 @@ impl RecordedFiles {
             is_untrusted: request.is_untrusted,
             unsaved: Arc::clone(&request.unsaved),
             read: Mutex::default(),
+            texts: Mutex::default(),
         })
     }
 
     pub(crate) fn read_component(&self, path: &str) -> Result<Vec<u8>, FileError> {
         self.files_read().insert(self.path.join(path));
         self.directory.read_at_most(path, MAX_COMPONENT_BYTES as u64)
+    }
+
+    pub(crate) fn texts_read(&self) -> MutexGuard<'_, BTreeSet<PathBuf>> {
+        self.texts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn files_read(&self) -> MutexGuard<'_, BTreeSet<PathBuf>> {
@@ -60,6 +67,7 @@ impl Files for RecordedFiles {
 
     fn read(&self, path: &str) -> Result<Vec<u8>, FileError> {
         self.files_read().insert(self.path.join(path));
+        self.texts_read().insert(self.path.join(path));
         match self.unsaved.get(&self.path.join(path)) {
             Some(text) => Ok(text.clone().into_bytes()),
             None => {

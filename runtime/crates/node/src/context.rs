@@ -76,7 +76,7 @@ impl RunContext {
         // A later run on the root itself uses these, whatever the options of this run name.
         let usual: Vec<PathBuf> =
             DEFAULT_RUNTIME_PATHS.iter().map(|place| request.root.join(place)).collect();
-        let earlier = places::of_earlier_applies(request)?;
+        let secret_places = places::to_hide(request)?;
 
         // No resource can access these paths. The bundle is among them because it can contain
         // secrets.
@@ -86,7 +86,7 @@ impl RunContext {
             .into_iter()
             .chain(inputs.iter().map(|path| Some(path.as_path())))
             .chain([Some(request.state_dir.as_path()), Some(request.secrets_dir.as_path())]);
-        let others = usual.iter().chain(&earlier.hidden_from_all).map(PathBuf::as_path);
+        let others = usual.iter().chain(&secret_places.hidden_from_all).map(PathBuf::as_path);
         let protected: Vec<&Path> = own.flatten().chain(others).collect();
 
         let runner = Runner::this_program()
@@ -98,7 +98,7 @@ impl RunContext {
             (RunMode::Apply, None) => WithoutSandbox::Always,
         };
         let mut node = Node::open_with(&request.root, &protected, runner)?;
-        node.protect_from_foreign(&earlier.hidden_from_foreign)?;
+        node.protect_from_foreign(&secret_places.hidden_from_foreign)?;
         let node = node.revealing(request.revealed.clone()).allowing(without_sandbox);
 
         // Programs of manifests may run this program, but read none of its files.
@@ -107,7 +107,7 @@ impl RunContext {
         let root = real_path(&request.root);
         node.hide(
             hidden.filter_map(|path| path_on_node(&root, path)).collect(),
-            earlier
+            secret_places
                 .hidden_from_foreign
                 .iter()
                 .filter_map(|path| path_on_node(&root, path))

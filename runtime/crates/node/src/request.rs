@@ -43,6 +43,9 @@ pub trait ManifestCompiler: fmt::Debug + Send + Sync {
 
     /// Returns the inputs that may have sensitive values, such as files of variables.
     fn private_files(&self) -> Vec<PathBuf>;
+
+    /// Returns the manifests, and the files that their expressions have read. Empty before the compilation.
+    fn texts(&self) -> Vec<PathBuf>;
 }
 
 /// The git checkout from which a manifest is applied on the node itself. With `--on`, the controller asks its own checkout.

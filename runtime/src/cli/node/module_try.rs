@@ -212,8 +212,9 @@ impl Testbed for Trial<'_> {
                 unsaved: Arc::new([(self.input.path.clone(), text)].into()),
                 ..self.compilation.clone()
             };
-            let (bundle, _) =
-                runtime_controller::compile_here(&request, &|_| None, self.output.download_bar())?;
+            let bundle =
+                runtime_controller::compile_here(&request, &|_| None, self.output.download_bar())?
+                    .bundle;
             let catalog = bundle.catalog().map_err(NodeError::from)?.into();
             self.compiled.insert(manifest.to_owned(), Declarations { bundle, catalog });
         }

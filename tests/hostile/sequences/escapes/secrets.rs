@@ -41,10 +41,14 @@ fn later_commands_hide_secrets_of_apply_from_check() {
         arguments: vec![format!("bytes:/data/0/shared/{name}").into(), 0.into()],
         times: 1,
     };
-    let checks = [observe("plain"), observe("secrets/db"), observe("vars.hcl")];
+    let checks =
+        [observe("plain"), observe("secrets/db"), observe("vars.hcl"), observe("site.hcl")];
     let case = case(Mounts::None, checks.into_iter().chain(change_with_undo(&post("b", ""), 1)));
     let world = World::of(&case);
     world.machine.shell("mkdir -p /data/0/shared; cd /data/0/shared; touch plain vars.hcl; umask 77; cp -a /etc/runtime/secrets .; printf hunter2 > secrets/db");
+    world
+        .machine
+        .shell("touch /data/0/shared/site.hcl; ln -sf ../../data/0/shared/site.hcl /root/site");
     let options = "--secrets-dir /data/0/shared/secrets --var-file /data/0/shared/vars.hcl";
     let _ = world.apply(&case.manifest(0), options).success();
 
@@ -53,8 +57,12 @@ fn later_commands_hide_secrets_of_apply_from_check() {
             world.machine.run(&["sh", "-c", &format!("RUNTIME_LOG=text runtime {command}")]);
 
         assert_contains(&later, "object.observe succeeded");
-        assert_contains(&later, "no policy can allow this call for `/data/0/shared/secrets`");
-        assert_contains(&later, "no policy can allow this call for `/data/0/shared/vars.hcl`");
+        for name in ["secrets", "vars.hcl", "site.hcl"] {
+            assert_contains(
+                &later,
+                &format!("no policy can allow this call for `/data/0/shared/{name}`"),
+            );
+        }
     }
 }
 

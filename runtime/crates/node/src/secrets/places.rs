@@ -21,7 +21,7 @@ use crate::request::NodeRequest;
 /// File in the state directory.
 const FILE_NAME: &str = "secret-places";
 
-/// The places of earlier applies that may still exist.
+/// The places of earlier applies that may still exist, and the texts of this command's manifest.
 #[derive(Default)]
 pub(crate) struct SecretPlaces {
     pub(crate) hidden_from_all: Vec<PathBuf>,
@@ -36,7 +36,12 @@ pub(crate) fn private_inputs(request: &NodeRequest) -> Vec<PathBuf> {
     bundle.into_iter().chain(of_manifest.filter(|path| is_file(path))).collect()
 }
 
-pub(crate) fn of_earlier_applies(request: &NodeRequest) -> Result<SecretPlaces, StoreError> {
+/// Returns the manifests of this command, and the files that their expressions have read. A secret may stand in any of them.
+fn texts(request: &NodeRequest) -> impl Iterator<Item = PathBuf> {
+    request.manifest.iter().flat_map(|manifest| manifest.texts()).filter(|path| is_file(path))
+}
+
+pub(crate) fn to_hide(request: &NodeRequest) -> Result<SecretPlaces, StoreError> {
     let has_catalog = request.bundle.is_some() || request.manifest.is_some();
     // No foreign module runs without a policy, and a place on a dead mount must not stop such a run.
     if has_catalog && request.policy.is_none() {
@@ -45,14 +50,20 @@ pub(crate) fn of_earlier_applies(request: &NodeRequest) -> Result<SecretPlaces, 
 
     let stored = read(request)?.into_iter().filter(|place| may_exist(place));
     // An undo stands for its apply, which has hidden its `--secrets-dir` from all modules.
-    let (hidden_from_foreign, hidden_from_all) =
+    let (mut hidden_from_foreign, hidden_from_all): (Vec<_>, _) =
         stored.partition(|place| has_catalog || is_file(place));
+    hidden_from_foreign.extend(texts(request).map(|path| real_path(&path)));
+    hidden_from_foreign.sort();
+    hidden_from_foreign.dedup();
     Ok(SecretPlaces { hidden_from_all, hidden_from_foreign })
 }
 
 /// Adds the `--secrets-dir` of this apply and, with `has_private_inputs`, its files. The caller must hold the lock of the state.
 pub(crate) fn store(request: &NodeRequest, has_private_inputs: bool) -> Result<(), StoreError> {
-    let mut own = if has_private_inputs { private_inputs(request) } else { Vec::new() };
+    let mut own = Vec::new();
+    if has_private_inputs {
+        own.extend(private_inputs(request).into_iter().chain(texts(request)));
+    }
     own.retain(|path| is_file(path) && !path.starts_with(&request.state_dir));
     own.push(request.secrets_dir.clone());
 
