@@ -30,6 +30,23 @@ fn reason_to_keep(report: &Report, id: &str) -> String {
 }
 
 #[test]
+fn new_order_to_keep_stops_deletion() {
+    let node = InProcessNode::new();
+    let keeping = |resources: &[String]| manifest(resources).replacen("\"delete\"", "\"keep\"", 1);
+    let [a, b] = [file("a", "content = \"a\""), file("b", "content = \"b\"")];
+    let temporary = file("c", "content = \"c\"\n  meta { removed = \"delete\" }");
+    node.compile("site", &manifest(&[a.clone(), b]));
+    let _ = node.apply("site");
+
+    node.compile("site", &keeping(&[a.clone(), temporary]));
+    assert_eq!(of(&node.apply("site"), "file.b").outcome, Outcome::Stuck);
+
+    node.compile("site", &keeping(&[a]));
+    assert_eq!(of(&node.apply("site"), "file.c").action, Action::Delete);
+    assert!(node.rooted("/srv/b").exists() && !node.rooted("/srv/c").exists());
+}
+
+#[test]
 fn undeclared_object_is_deleted() {
     let node = InProcessNode::new();
     node.write("root/srv/adopted", "theirs");

@@ -95,6 +95,7 @@ fn sample() -> Catalog {
         catalog_version: CATALOG_VERSION,
         has_rollout: false,
         is_nameless: false,
+        orders_keep: false,
         role_arguments: Default::default(),
         configurations: Default::default(),
         skipped_roles: Vec::new(),

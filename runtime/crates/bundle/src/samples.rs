@@ -92,6 +92,7 @@ pub(super) fn catalog_of(component: &[u8], assets: &[BundleAsset]) -> Catalog {
         catalog_version: CATALOG_VERSION,
         has_rollout: false,
         is_nameless: false,
+        orders_keep: false,
         role_arguments: Default::default(),
         configurations: Default::default(),
         skipped_roles: Vec::new(),

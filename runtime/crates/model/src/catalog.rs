@@ -64,6 +64,9 @@ pub struct Catalog {
     pub modules: BTreeMap<TypeName, CatalogModule>,
     /// Names of the node secrets that expressions read, sorted.
     pub node_secrets: Vec<SecretName>,
+    /// True if the block `manifest` says `removed = "keep"`, and does not just leave that default.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub orders_keep: bool,
     /// Name of the manifest, which owns its objects on a node.
     pub owner: OwnerName,
     /// Providers that a node may select from, for each resource type with providers.

@@ -294,6 +294,7 @@ impl Compiler {
             has_rollout: !manifest.rollouts.is_empty(),
             is_nameless: manifest.is_nameless,
             language_version: LANGUAGE_VERSION,
+            orders_keep: manifest.orders_keep,
             owner: manifest.name.clone(),
             serial: manifest.serial,
             audience: manifest.audience.clone(),

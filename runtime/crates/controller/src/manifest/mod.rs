@@ -81,6 +81,8 @@ pub struct Manifest {
     pub untested_systems: Vec<String>,
     /// Default of `removed` for the resources.
     pub removed: Removed,
+    /// True if the block `manifest` says `removed = "keep"`.
+    pub orders_keep: bool,
     /// `variable` blocks by name.
     pub variables: BTreeMap<String, ManifestVariable>,
     /// Members of `locals` blocks.

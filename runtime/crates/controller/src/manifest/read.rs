@@ -669,6 +669,7 @@ impl<'s> ManifestReader<'s> {
             systems,
             untested_systems,
             removed,
+            orders_keep: removed == Removed::Keep && found.attributes.contains_key("removed"),
             variables,
             locals,
             resources,

@@ -299,6 +299,12 @@ impl Planner<'_> {
                 departure.account = Some(Account::Open(name));
             }
 
+            // The record has the order of an earlier manifest.
+            if admitted.catalog.orders_keep && !object.recorded.removal.overrides_keep {
+                let why = "its resource has not run since the manifest says `removed = \"keep\"`";
+                departure.obstacle = Some(why.to_owned());
+            }
+
             // Only a deletion that is wanted may read secrets.
             if decide(&departure) == Fate::Delete {
                 match self.deletion(object) {

@@ -230,6 +230,9 @@ pub struct Removal {
     /// True if the resource had a `configuration` block of its own. The shared block may be for another account.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_own_configuration: bool,
+    /// True if the object is to be deleted even if its manifest says `removed = "keep"`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overrides_keep: bool,
     /// True if the resource is for an API, and had `meta { adopt = true }`. That says nothing about later credentials.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_adopt: bool,

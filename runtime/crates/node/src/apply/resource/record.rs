@@ -142,6 +142,7 @@ impl ResourceTurn<'_> {
                 || self.recorded().is_some_and(|recorded| recorded.removal.deletes));
         if self.resolved.removed() == Removed::Delete || is_of_hotfix {
             removal.deletes = true;
+            removal.overrides_keep = self.resolved.catalog().orders_keep || is_of_hotfix;
             if removal.api_object.is_some() {
                 removal.skipped_roles.clone_from(&self.resolved.catalog().skipped_roles);
             }
