@@ -81,6 +81,7 @@ scenario() {
     exits 0 apply --secrets-dir secrets
     [ ! -e accounts/bob ]
 
+    rm -r state accounts/ann
     site var.token 'secret("password")' ann bob
     suggest
     exits 0 apply --secrets-dir secrets
