@@ -431,13 +431,17 @@ scenario() {
     site 'b b one 3001'; exits 3 apply; holds a 'one precious'
 
     : A rollback keeps an object that somebody has edited during the run.
-    begin; site 'a a one 3001' 'z z one 3001'
-    echo '[ $1 != PUT/z ] || { until [ -e 3001/a ]; do sleep 0.1; done; sleep 2; sed -i s/-/precious/ 3001/a; false; }' > hook
-    exits 1 apply --undo-on-failure; holds a 'one precious'
+    cp object.wasm first.wasm
+    for module in without_id first; do
+        begin; cp $module.wasm object.wasm; site 'a a one 3001' 'z z one 3001'; suggest
+        sed -i 's/^name = "z"/&\nmeta { require = [object.a] }/' site.hcl
+        echo '[ $1 != PUT/z ] || { sed -i s/-/precious/ 3001/a; false; }' > hook
+        exits 1 apply --undo-on-failure; holds a 'one precious'
+    done
 
     : An undo keeps an object that a later version of the module has applied.
     begin; site 'a a one 3001'; exits 0 apply
-    cp object.wasm first.wasm; mv policy.hcl old_policy; cp with_password.wasm object.wasm; suggest; cat old_policy >> policy.hcl; exits 0 apply
+    mv policy.hcl old_policy; cp with_password.wasm object.wasm; suggest; cat old_policy >> policy.hcl; exits 0 apply
     exits 3 undo; holds a 'one -'
 
     : So does an undo after that of the upgrade, which reverts the records.

@@ -61,36 +61,35 @@ pub(super) fn keep_changed_objects(
     });
 }
 
-/// Has the rollback `undo` keep the objects with a stable id that somebody has edited or put in the place of those of the run.
+/// Has the rollback `undo` keep the objects of APIs, and those with a stable id, that somebody has edited or put in the place of those of the run.
 pub(super) fn keep_other_objects(undo: &mut Undo, context: &RunContext, state_dir: &Path) {
     undo.keep_drifted_objects(|change| {
-        compare_if_identified(context, state_dir, change, |object| {
-            // The object of a failed change differs anyway.
-            if object.is_verified() { object.drift() } else { object.drift_of_id() }
+        let digest = change.module.digest.parse().ok()?;
+        let id: ResourceId = change.resource.parse().ok()?;
+        let (has_stable_id, is_for_api) =
+            match stored_modules::read(&id.type_name, digest, context, state_dir) {
+                Some(admitted) => (
+                    admitted.module.description().selectors.stable_id.is_some(),
+                    admitted.is_for_api(),
+                ),
+                // A provider, or a module that this node cannot run.
+                None => (change.states.iter().any(|state| state.stable_id.is_some()), false),
+            };
+        if !has_stable_id && (!is_for_api || change.states.is_empty()) {
+            return Some(Drift::Unchanged);
+        }
+
+        first_drift(context, state_dir, change, |object| {
+            if object.is_verified() {
+                object.drift()
+            } else if has_stable_id {
+                // The object of a failed change differs anyway.
+                object.drift_of_id()
+            } else {
+                Some(Drift::Unchanged)
+            }
         })
     });
-}
-
-/// Like [`first_drift`] for a type with stable ids. The objects of other types count as unchanged.
-fn compare_if_identified<'c>(
-    context: &'c RunContext,
-    state_dir: &Path,
-    change: &ForeignChange<'c>,
-    compare: impl Fn(&ChangedObject<'c>) -> Option<Drift>,
-) -> Option<Drift> {
-    let digest = change.module.digest.parse().ok()?;
-    let id: ResourceId = change.resource.parse().ok()?;
-    let has_stable_id = match stored_modules::read(&id.type_name, digest, context, state_dir) {
-        Some(admitted) => admitted.module.description().selectors.stable_id.is_some(),
-        // A provider, or a module that this node cannot run.
-        None => change.states.iter().any(|state| state.stable_id.is_some()),
-    };
-
-    if has_stable_id {
-        first_drift(context, state_dir, change, compare)
-    } else {
-        Some(Drift::Unchanged)
-    }
 }
 
 /// Returns the first drift that `compare` finds in an object that `change` has left. `None` if the module cannot tell.
