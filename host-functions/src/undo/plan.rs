@@ -348,6 +348,45 @@ impl Undo {
         }
     }
 
+    /// After [`apply`](Self::apply), counts the requests of a foreign module as not made, unless `has_left` finds that
+    /// their objects have left the states of the run. A server may accept a request, and ignore it.
+    pub fn verify_requests(
+        &mut self,
+        has_left: impl Fn(&super::ForeignChange<'_>) -> Option<bool>,
+    ) {
+        let failed: BTreeSet<String> = self
+            .steps
+            .iter()
+            .filter(|step| step.has_failed())
+            .map(|step| step.resource.clone())
+            .collect();
+        let mut answers = BTreeMap::new();
+        for step in self.steps.iter_mut().filter(|step| step.is_change()) {
+            let LogPosition::Action(index) = step.source else { continue };
+            let (_, resource, UndoAction::Send(request)) = &self.log.actions[index] else {
+                continue;
+            };
+            let states = self.log.states_to_undo(resource);
+            if request.module.is_builtin || states.is_empty() || failed.contains(resource) {
+                continue;
+            }
+
+            let ask =
+                || has_left(&super::ForeignChange { resource, module: &request.module, states });
+            let reason = match answers.entry(resource).or_insert_with(ask) {
+                Some(true) => continue,
+                Some(false) => {
+                    "the server has accepted the requests of the undo, but the object is still as the run has left it"
+                }
+                None => {
+                    "the server has accepted the requests of the undo, but the object cannot be read to confirm their effect"
+                }
+            };
+            step.subject = resource.clone();
+            step.effect = StepEffect::Keep(reason.to_owned());
+        }
+    }
+
     /// Keeps each object that only its module can read, if there is a `reason` for its state, domain and key.
     pub fn keep_objects_of_others(
         &mut self,

@@ -93,7 +93,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             new = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             found = found or [str(next(ids)), "-", "-"]
             path.write_text(f"{found[0]} {(new[0] or found[1]).lower()} {new[1] or found[2]}")
-        elif self.command == "DELETE":
+        elif self.command == "DELETE" and not pathlib.Path("deaf").exists():
             path.unlink(missing_ok=True)
         if self.command == "PUT" and pathlib.Path("slow").exists():
             return self.send_error(504)
@@ -417,6 +417,11 @@ scenario() {
     shared() { printf '%s\n' 'configuration "object" {' 'server = "http://127.0.0.1:3001"' 'token = sensitive("token-3001")' '}' >> site.hcl; }
     begin; site 'k k one 3002'; shared; echo 'resource "object" "a" { name = "a" }' >> site.hcl; exits 0 apply; [ -e 3001/a ]
     site 'k k one 3002'; shared; exits 0 apply; [ ! -e 3001/a ]
+
+    : An undo does not forget an object whose deletion the server has accepted and ignored.
+    begin; site 'a a one 3001'; exits 0 apply
+    touch deaf; exits 3 undo; says 'still as the run has left it'; rm deaf
+    site 'k k one 3001'; exits 0 apply; [ ! -e 3001/a ]
 
     : Only one manifest declares an object.
     begin; site 'a a one 3001'; exits 0 apply

@@ -92,28 +92,42 @@ pub(super) fn keep_other_objects(undo: &mut Undo, context: &RunContext, state_di
     });
 }
 
+/// Has `undo` keep the record of each object on which its requests have had no effect.
+pub(super) fn verify_requests(undo: &mut Undo, context: &RunContext, state_dir: &Path) {
+    undo.verify_requests(|change| {
+        let objects = left_objects(context, state_dir, change)?;
+        objects.iter().try_fold(true, |has_left, object| Some(has_left && !object.is_as_left()?))
+    });
+}
+
 /// Returns the first drift that `compare` finds in an object that `change` has left. `None` if the module cannot tell.
-///
-/// A replacement under another name, or in another place, leaves two: the new object, and the absence of the old one.
 fn first_drift<'c>(
     context: &'c RunContext,
     state_dir: &Path,
     change: &ForeignChange<'c>,
     compare: impl Fn(&ChangedObject<'c>) -> Option<Drift>,
 ) -> Option<Drift> {
-    let mut tested = Vec::new();
+    let objects = left_objects(context, state_dir, change)?;
+    let mut drifts = objects.iter().map(compare);
+    drifts.find(|drift| *drift != Some(Drift::Unchanged)).unwrap_or(Some(Drift::Unchanged))
+}
+
+/// Returns the objects that `change` has left, the newest first. `None` if the module cannot tell.
+///
+/// A replacement under another name, or in another place, leaves two: the new object, and the absence of the old one.
+fn left_objects<'c>(
+    context: &'c RunContext,
+    state_dir: &Path,
+    change: &ForeignChange<'c>,
+) -> Option<Vec<ChangedObject<'c>>> {
+    let mut objects = Vec::<ChangedObject<'c>>::new();
     for declared in change.states.iter().rev() {
         let object = ChangedObject::load(context, state_dir, change.resource, declared)?;
-        let name = (object.location(), object.validated.footprint.claims.clone());
-        if tested.contains(&name) {
-            continue;
-        }
-        match compare(&object)? {
-            Drift::Unchanged => tested.push(name),
-            drift => return Some(drift),
+        if !objects.iter().any(|later| later.has_name_of(&object)) {
+            objects.push(object);
         }
     }
-    (!tested.is_empty()).then_some(Drift::Unchanged)
+    (!objects.is_empty()).then_some(objects)
 }
 
 /// An object that a run has changed, with the module that has changed it.
@@ -151,6 +165,19 @@ impl<'c> ChangedObject<'c> {
         let state = self.desired.json();
         let moving = &self.admitted.module.description().selectors.configuration;
         moving.iter().map(|name| state[CONFIGURATION_BLOCK][name].clone()).collect()
+    }
+
+    fn has_name_of(&self, other: &Self) -> bool {
+        self.location() == other.location()
+            && self.validated.footprint.claims == other.validated.footprint.claims
+    }
+
+    /// Returns true if the object is in the state that the run has left or intended. `None` if the module cannot tell.
+    fn is_as_left(&self) -> Option<bool> {
+        if self.is_verified() {
+            return Some(self.drift()? == Drift::Unchanged);
+        }
+        Some(matches!(self.check(&self.desired)?, CheckResult::InSync(_)))
     }
 
     fn is_verified(&self) -> bool {

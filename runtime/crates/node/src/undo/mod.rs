@@ -284,16 +284,19 @@ impl Work for Undoing<'_> {
         let path = log_directory.clone();
         recorder.start(move || Ok(new_log(path.clone(), &header, key.clone(), limits)));
 
+        let verify = |undo: &mut Undo| {
+            drift::verify_requests(undo, &session.context, &session.request.state_dir)
+        };
         let mut begin = || {
             // The log is on disk before the first change, so the next run completes a killed undo.
             recorder.open_now().map_err(failed("write", &log_directory))?;
-            apply_steps(&mut undo, store, id, &selection.target.header)?;
+            apply_steps(&mut undo, store, id, &selection.target.header, verify)?;
             if selection.cause == UndoCause::LockOut {
                 let mut rest =
                     selection.plan(store.view(), &session.context, UndoPass::AfterLogin)?;
                 drift::keep_other_objects(&mut rest, &session.context, &session.request.state_dir);
                 let login = std::mem::replace(&mut undo, rest);
-                apply_steps(&mut undo, store, id, &selection.target.header)?;
+                apply_steps(&mut undo, store, id, &selection.target.header, verify)?;
                 has_lacked_space.set(login.has_lacked_space || undo.has_lacked_space);
                 undo.prepend(login);
             }
@@ -446,6 +449,7 @@ fn apply_steps(
     store: &mut Store,
     run: &RunId,
     LogHeader { run: undone, owner, .. }: &LogHeader,
+    verify: impl Fn(&mut Undo),
 ) -> Result<(), StoreError> {
     let mut listed = store.view().api_objects(owner, None)?;
     let later = store.view().api_objects(owner, Some(undone))?;
@@ -454,6 +458,7 @@ fn apply_steps(
     listed.extend(returning);
 
     undo.apply();
+    verify(undo);
     store.put_api_objects(run, owner, &api_objects::after_undo(undo, listed))
 }
 
