@@ -134,7 +134,7 @@ impl RunContext {
 }
 
 /// Returns the path of an object as the node sees it. `None` if the object is outside of `root`.
-fn path_on_node(root: &Path, path: &Path) -> Option<PathBuf> {
+pub(crate) fn path_on_node(root: &Path, path: &Path) -> Option<PathBuf> {
     Some(Path::new("/").join(real_path(path).strip_prefix(root).ok()?))
 }
 

@@ -423,6 +423,11 @@ scenario() {
     touch deaf; exits 3 undo; says 'still as the run has left it'; rm deaf
     site 'k k one 3001'; exits 0 apply; [ ! -e 3001/a ]
 
+    : No module may read the directory of a project with a token.
+    begin; site 'a a one 3001'; cp policy.hcl old_policy
+    sed -i "s|^  digest.*|&\nfiles { read = [\"$PWD/**\"] }|" policy.hcl; exits 4 plan; says 'may take a secret'
+    sed -i "s|^  digest.*|&\nfiles { deny = [\"$PWD/**\"] }|" policy.hcl; exits 0 plan; mv old_policy policy.hcl
+
     : Only one manifest declares an object.
     begin; site 'a a one 3001'; exits 0 apply
     sed -i 's/"site"/"other"/' site.hcl; exits 4 apply; says 'in only one manifest'

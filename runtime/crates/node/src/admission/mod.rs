@@ -10,6 +10,7 @@ mod error;
 mod modules;
 mod orders;
 mod providers;
+pub(crate) mod readable_inputs;
 mod recompute;
 mod record;
 mod recorded_states;

@@ -259,6 +259,11 @@ impl<'r> Convergence<'r> {
         let request = session.request;
         let started = now();
         let mut admitted = session.context.admit(bundle)?;
+        if request.policy.is_some() && !admitted.catalog.secrets.is_empty() {
+            let inputs = crate::secrets::places::inputs_on_node(request);
+            crate::admission::readable_inputs::check(&admitted, &inputs)?;
+        }
+
         Ok(Self {
             request,
             observer,

@@ -15,7 +15,7 @@ use rustix::fs::FileType;
 use rustix::io::Errno;
 
 use super::SECRETS_PATH;
-use crate::context::real_path;
+use crate::context::{path_on_node, real_path};
 use crate::request::NodeRequest;
 
 /// File in the state directory.
@@ -39,6 +39,15 @@ pub(crate) fn private_inputs(request: &NodeRequest) -> Vec<PathBuf> {
 /// Returns the manifests of this command, and the files that their expressions have read. A secret may stand in any of them.
 fn texts(request: &NodeRequest) -> impl Iterator<Item = PathBuf> {
     request.manifest.iter().flat_map(|manifest| manifest.texts()).filter(|path| is_file(path))
+}
+
+/// Returns the files from which this command takes sensitive values, as paths of the node.
+pub(crate) fn inputs_on_node(request: &NodeRequest) -> Vec<PathBuf> {
+    let root = real_path(&request.root);
+    let inputs = private_inputs(request).into_iter().chain(texts(request));
+    // No grant covers the state, in which the agent keeps its checkouts and releases.
+    let inputs = inputs.filter(|path| is_file(path) && !path.starts_with(&request.state_dir));
+    inputs.filter_map(|path| path_on_node(&root, &path)).collect()
 }
 
 pub(crate) fn to_hide(request: &NodeRequest) -> Result<SecretPlaces, StoreError> {
