@@ -124,6 +124,13 @@ pub fn suggest(
                 "With `secrets`, the module can read the keys and passwords in these files.",
             ),
             (
+                !is_builtin
+                    && capabilities
+                        .iter()
+                        .any(|need| need.interface == "secrets" && need.action == "plain"),
+                "The module can learn the secrets that you give to the attributes of its objects.",
+            ),
+            (
                 required.iter().any(is_sensitive),
                 "`*` stands for a sensitive argument, and allows any text there. A shell would run it.",
             ),
