@@ -51,12 +51,15 @@ struct Scripted;
 impl lifecycle::Guest for Scripted {
     type Work = Script;
 
-    fn check(desired: String, _: Context) -> Result<CheckResult, LifecycleError> {
+    fn check(desired: String, context: Context) -> Result<CheckResult, LifecycleError> {
         let script = Script::parse(&desired);
         script.run("check");
 
+        // A rollback makes the steps of the script only if the object is as the run has left it.
+        let denies_edits = script::answer(&script.desired, "denies_edits").unwrap_or(false)
+            && context.more.iter().any(|(key, _)| key == "precedes-removal");
         // A script for a refresh needs a resource that has nothing else to do.
-        if script.has_only("refresh") {
+        if script.has_only("refresh") || denies_edits {
             return Ok(CheckResult::InSync(Reading {
                 observed: None,
                 outputs: None,

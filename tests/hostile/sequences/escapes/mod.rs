@@ -157,6 +157,15 @@ impl World {
     }
 
     fn apply(&self, manifest: &str, options: &str) -> MachineOutput {
+        // A rollback makes no step of a module that reports an edit.
+        let may_roll_back = options.contains("--confirm") || options.contains("--undo-on-failure");
+        let answers = format!("answers = {}\n  digests =", quoted(r#"{"denies_edits": true}"#));
+        let manifest = if may_roll_back {
+            manifest.replace("digests =", &answers)
+        } else {
+            manifest.to_owned()
+        };
+
         self.machine.write("/root/site/site.hcl", manifest);
         self.runtime(&format!("apply site.hcl {options}"))
     }
