@@ -46,11 +46,10 @@ fn later_commands_hide_secrets_of_apply_from_check() {
     let case = case(Mounts::None, checks.into_iter().chain(change_with_undo(&post("b", ""), 1)));
     let world = World::of(&case);
     world.machine.shell("mkdir -p /data/0/shared; cd /data/0/shared; touch plain vars.hcl; umask 77; cp -a /etc/runtime/secrets .; printf hunter2 > secrets/db");
-    world
-        .machine
-        .shell("touch /data/0/shared/site.hcl; ln -sf ../../data/0/shared/site.hcl /root/site");
+    world.machine.write("/root/site/site.hcl", case.manifest(0));
+    world.machine.shell("cp /root/site/* /data/0/shared");
     let options = "--secrets-dir /data/0/shared/secrets --var-file /data/0/shared/vars.hcl";
-    let _ = world.apply(&case.manifest(0), options).success();
+    let _ = world.runtime(&format!("apply /data/0/shared/site.hcl {options}")).success();
 
     for command in ["undo --owner site --dry-run", "apply /root/site/site.hcl --full"] {
         let later =
