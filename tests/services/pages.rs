@@ -306,7 +306,7 @@ fn three_servers_lose_no_request_and_report_each_fault_once() {
     // A server leaves in the order of the page.
     switch.shell("rm /root/answers; systemd-run -u visitors python3 /root/visitors.py");
     run("sed -i '/^host .app2/,/^}/d' hosts.hcl; runtime apply --on 'proxy&production' --yes");
-    run("runtime apply --on production --yes");
+    run("runtime apply --on production --yes --var version=1");
     app2.shell("docker rm -f shop; sleep 3");
     assert_eq!(switch.shell(&failed.replace("1000", "100")), "");
 }
