@@ -1,5 +1,6 @@
 # Puts three versions of a shop into a registry on this machine. Their migrations use the real client of PostgreSQL.
 # The third repeats the second without its condition, and so fails.
+# As the page asks, the shop finishes its open requests: no proxy can repeat an answer that has begun.
 mkdir -p /root/image; cd /root/image
 printf 'version: 0.1\nstorage: { filesystem: { rootdirectory: /var/lib/docker-registry } }\nhttp: { addr: ":5000" }\n' > /etc/docker/registry/config.yml
 systemctl restart docker-registry
@@ -27,7 +28,7 @@ END
     tar -cf layer -C root .
     cat > config << END
 {"architecture": "$(dpkg --print-architecture)", "os": "linux", "rootfs": {"type": "layers", "diff_ids": ["$(digest layer)"]},
- "config": {"StopSignal": "SIGKILL", "Cmd": ["/bin/sh", "-c", "sleep 3; exec httpd -f -p \$PORT -h /pages"]}}
+ "config": {"Cmd": ["/bin/sh", "-c", "sleep 3; httpd -f -p \$PORT -h /pages & trap 'kill \$!; sleep 1; exit' TERM; wait"]}}
 END
     echo "{\"schemaVersion\": 2, \"config\": $(push config config.v1+json), \"layers\": [$(push layer layer.v1.tar)]}" |
         curl -sf -X PUT -H 'Content-Type: application/vnd.oci.image.manifest.v1+json' --data-binary @- localhost:5000/v2/shop/manifests/$tag
