@@ -501,7 +501,7 @@ scenario() {
     cp without_id.wasm object.wasm
     begin; site 'a a one 3001'; suggest; exits 0 apply
     for next in 'a a one 3001' 'a a two 3001' 'a b one 3001' 'z a two 3001' 'k k one 3001'; do
-        rotated "$next"; apply && exit 1; holds a 'one -'
+        rotated "$next"; apply > out 2>&1 && exit 1; says 'credentials have changed'; holds a 'one -'
     done
     absent s/token-3001/token-second/; exits 1 apply; holds a 'one -'
     begin; echo 90 one - > 3001/a; site 'a a one 3001'; exits 0 apply
