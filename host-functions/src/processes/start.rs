@@ -274,15 +274,18 @@ impl HostContext {
         } else {
             ProcessIsolation::Free
         };
-        let hidden = self.hidden_own_files().filter(|_| command.writes.is_some());
+        let hidden = if command.writes.is_some() {
+            let paths = self.hidden_own_files().map(|path| path.as_os_str().as_encoded_bytes());
+            paths.map(|path| undo::TextOrBytes(path.to_vec())).collect()
+        } else {
+            Vec::new()
+        };
         Ok(RecordedCommand {
             shown: command.display_line(),
             has_secret: command.withholds_output(),
             spec: self.spec(command, isolation)?.into(),
             confined: command.writes.is_some().then(|| command.clone().into()),
-            hidden: hidden
-                .map(|path| undo::TextOrBytes(path.as_os_str().as_encoded_bytes().to_vec()))
-                .collect(),
+            hidden,
             real_writes,
             module: self.recorded_module(),
             causes: self.refresh_causes.clone().unwrap_or_default(),

@@ -34,7 +34,7 @@ fn undo_step_of_module_sees_no_secrets_of_its_run() {
 }
 
 #[test]
-fn later_commands_hide_secrets_of_apply_from_check() {
+fn module_cannot_read_inputs_of_earlier_apply() {
     let observe = |name| Action::Call {
         phase: "check",
         function: "files#[method]object.observe".to_owned(),

@@ -50,6 +50,7 @@ pub(crate) fn inputs_on_node(request: &NodeRequest) -> Vec<PathBuf> {
     inputs.filter_map(|path| path_on_node(&root, &path)).collect()
 }
 
+/// Returns the places that this command hides, besides its [`private_inputs`].
 pub(crate) fn to_hide(request: &NodeRequest) -> Result<SecretPlaces, StoreError> {
     let has_catalog = request.bundle.is_some() || request.manifest.is_some();
     // No foreign module runs without a policy, and a place on a dead mount must not stop such a run.

@@ -230,7 +230,7 @@ pub struct Removal {
     /// True if the resource had a `configuration` block of its own. The shared block may be for another account.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_own_configuration: bool,
-    /// True if the object is to be deleted even if its manifest says `removed = "keep"`.
+    /// True if `removed = "keep"` in the block `manifest` does not protect the object: its resource or a hotfix overrides that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overrides_keep: bool,
     /// True if the resource is for an API, and had `meta { adopt = true }`. That says nothing about later credentials.
