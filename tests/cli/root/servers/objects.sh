@@ -500,16 +500,23 @@ scenario() {
     : Without a stable id, new credentials do nothing until an adoption, however often they are tried.
     cp without_id.wasm object.wasm
     begin; site 'a a one 3001'; suggest; exits 0 apply
-    for next in 'a a one 3001' 'a a two 3001' 'a b one 3001' 'z a two 3001' 'k k one 3001'; do
+    for next in 'a a one 3001' 'a a two 3001' 'a b one 3001' 'z a two 3001'; do
         rotated "$next"; apply > out 2>&1 && exit 1; says 'credentials have changed'; holds a 'one -'
     done
+    rotated 'k k one 3001'; exits 3 apply; says 'object.a is stuck'; holds a 'one -'
     absent s/token-3001/token-second/; exits 1 apply; holds a 'one -'
     begin; echo 90 one - > 3001/a; site 'a a one 3001'; exits 0 apply
     rotated 'a a one 3001'; exits 1 apply; omits adopt
     absent s/token-3001/token-second/; exits 1 apply; holds a 'one -'
 
+    : Nor does the new token of the shared block remove an object.
+    begin; site 'k k one 3002'; shared; echo 'resource "object" "a" { name = "a" }' >> site.hcl
+    cp policy.hcl old_policy; suggest; exits 0 apply
+    site 'k k one 3002'; shared; sed -i s/token-3001/token-second/ site.hcl
+    exits 3 apply; says 'credentials have changed'; [ -e 3001/a ]; mv old_policy policy.hcl
+
     : An absent resource deletes nothing more with new credentials.
-    absent; exits 0 apply; echo 90 precious - > 3001/a
+    begin; site 'a a one 3001'; exits 0 apply; absent; exits 0 apply; echo 90 precious - > 3001/a
     absent s/token-3001/token-second/; exits 1 apply; holds a 'precious -'
     follow_hint; exits 0 apply; [ ! -e 3001/a ]
 
